@@ -223,7 +223,7 @@ async fn run(script: &Script, limit: Duration) -> Result<(), String> {
     match ended.end {
         End::Exited(0) => Ok(()),
         End::Exited(code) => {
-            let said = ended.stderr.text();
+            let said = cib::secrets::hidden_in(&ended.stderr.text(), [("", &*script.line)]);
             let last = said.lines().last().map(|line| format!(": {line}"));
             Err(format!("exit code {code}{}", last.unwrap_or_default()))
         }

@@ -12,6 +12,8 @@
 //! assert_eq!(Secret::of("comment", &secret.reference()).unwrap().open(&content), None);
 //! ```
 
+mod forms;
+
 use crate::Element;
 use sha2::{Digest, Sha256};
 use std::{collections::BTreeSet, fmt::Write as _};
@@ -125,22 +127,11 @@ pub fn is_sensitive(name: &str) -> bool {
 /// ```
 #[must_use]
 pub fn must_hide(name: &str, value: &str) -> bool {
-    let mut assignments = value
-        .split([' ', ',', ';', '&', '?'])
-        .filter_map(|word| word.rsplit_once('='));
-    let authorities = value
-        .split("://")
-        .skip(1)
-        .filter_map(|rest| rest.split('/').next());
-    let mut logins = authorities.filter_map(|authority| authority.rsplit_once('@'));
-    is_sensitive(name)
-        || assignments.any(|(name, _)| is_sensitive(name))
-        || logins.any(|(login, _)| login.contains(':'))
-        || is_command_with_secret(value)
+    is_sensitive(name) || forms::has_secret(value)
 }
 
-/// Returns what an agent has said, without the values of those of its parameters that [must be hidden](must_hide), and without any
-/// word that has a secret inside. Values such as `1` and `true` occur everywhere, and stay.
+/// Returns what a program has said, without the values of those of its parameters that [must be hidden](must_hide), without the
+/// [secrets inside](revealing) of them, and without any other secret that its form gives away.
 ///
 /// ```
 /// let said = "GET http://host/?token=abc has failed for me with sesame";
@@ -153,53 +144,62 @@ pub fn hidden_in<'p>(
     parameters: impl IntoIterator<Item = (&'p str, &'p str)>,
 ) -> String {
     const MASK: &str = "(secret)";
-    let is_distinct = |value: &str| value.len() > 3 && crate::value::boolean(value).is_none();
-    let hidden = parameters
+    let known = parameters
         .into_iter()
-        .filter(|(name, value)| is_distinct(value) && must_hide(name, value));
-    let mut values = Vec::from_iter(hidden.map(|(_, value)| value));
+        .flat_map(|(name, value)| revealing(name, value));
+    let mut values: Vec<&str> = known.collect();
+    values.extend(
+        text.lines()
+            .flat_map(forms::arguments)
+            .filter(|it| is_distinct(it)),
+    );
     // One value may be a part of another.
-    values.sort_by_key(|value| std::cmp::Reverse(value.len()));
+    values.sort_by_key(|value| std::cmp::Reverse((value.len(), *value)));
+    values.dedup();
     let text = values
         .into_iter()
         .fold(text.to_owned(), |text, value| text.replace(value, MASK));
-    let words = text
-        .split(' ')
-        .map(|word| if must_hide("", word) { MASK } else { word });
-    Vec::from_iter(words).join(" ")
+    let mut before = "";
+    let words = text.split_inclusive([' ', '\n']).map(|piece| {
+        let word = piece.trim_end_matches([' ', '\n']);
+        let option = std::mem::replace(&mut before, word);
+        let is_argument = forms::is_option(option)
+            && !option.contains(MASK)
+            && !word.is_empty()
+            && !word.starts_with('-')
+            && !word.contains(MASK);
+        match is_argument || must_hide("", word) {
+            true => piece.replacen(word, MASK, 1),
+            false => piece.to_owned(),
+        }
+    });
+    words.collect()
 }
 
-/// Recognises `--token x`, a header such as `Authorization: x`, and programs that are given a password in a way of their own.
-fn is_command_with_secret(value: &str) -> bool {
-    /// How the name of a program begins, and how its option for a password does.
-    const OPTIONS: [(&str, &str); 8] = [
-        ("curl", "-u"),
-        ("curl", "--user"),
-        ("ipmitool", "-P"),
-        ("ldap", "-w"),
-        ("mariadb", "-p"),
-        ("mysql", "-p"),
-        ("redis-cli", "-a"),
-        ("sshpass", "-p"),
-    ];
-    let words = || {
-        value
-            .split_whitespace()
-            .map(|word| word.trim_matches(['"', '\'']))
-    };
-    let programs = || words().filter_map(|word| word.rsplit(['/', '|', ';']).next());
-    let announces_secret = |word: &str| {
-        let is_label = word.starts_with('-') && !word.contains('=') || word.ends_with(':');
-        is_label && is_sensitive(word) || word.eq_ignore_ascii_case("password")
-    };
-    let is_used = |(program, option): &(&str, &str)| {
-        programs().any(|word| word.starts_with(program))
-            && words().any(|word| word.starts_with(option))
-    };
-    words().nth(1).is_some()
-        && (words().any(announces_secret)
-            || programs().any(|word| word.ends_with("passwd"))
-            || OPTIONS.iter().any(is_used))
+/// Returns the texts by which a program would give away a setting that [must be hidden](must_hide): its value, the lines of that,
+/// and the secrets inside. Values such as `1` and `true` occur everywhere, and are left out.
+///
+/// ```
+/// let parts = cib::secrets::revealing("command", "login --token sesame --wait");
+/// assert_eq!(parts, ["login --token sesame --wait", "sesame"]);
+/// ```
+#[must_use]
+pub fn revealing<'v>(name: &str, value: &'v str) -> Vec<&'v str> {
+    if !must_hide(name, value) {
+        return Vec::new();
+    }
+    let lines = value
+        .lines()
+        .map(str::trim)
+        .filter(|line| *line != value && must_hide(name, line));
+    let all = std::iter::once(value)
+        .chain(lines)
+        .chain(forms::inside(value));
+    all.filter(|it| is_distinct(it)).collect()
+}
+
+fn is_distinct(value: &str) -> bool {
+    value.len() > 3 && crate::value::boolean(value).is_none()
 }
 
 fn is_hash(text: &str) -> bool {
@@ -220,6 +220,51 @@ fn hash(parameter: &str, content: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_secret_inside_a_value_is_hidden_however_it_is_repeated() {
+        for value in [
+            "up --password sesame -v",
+            "up --password 'sesame' -v",
+            "up --password \"open sesame\"",
+            "up --token=sesame",
+            "up --token='open sesame'",
+            "PGPASSWORD=sesame psql",
+            "ro,password=sesame,soft",
+            "host=db password=sesame== user=me",
+            "https://me:sesame@host/",
+            "https://host/?a=b&token=sesame",
+            "mysql -psesame",
+            "redis-cli -a sesame ping",
+            "curl -u me:sesame host",
+            "curl -H 'Authorization: Bearer sesame' host",
+            "echo me:sesame|chpasswd",
+            "login password sesame",
+        ] {
+            let said = "cannot use ['sesame'], nor sesame; giving up";
+            let shown = hidden_in(said, [("command", value)]);
+            assert_eq!(
+                shown, "cannot use ['(secret)'], nor (secret); giving up",
+                "{value}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_secret_that_no_parameter_has_is_hidden_by_its_form() {
+        for (said, shown) in [
+            ("bad: --password abc -v", "bad: --password (secret) -v"),
+            ("bad: --token 'open sesame'", "bad: --token '(secret)'"),
+            ("mysql -psesame failed", "mysql -p(secret) failed"),
+            ("one\ntoken=x\ntwo", "one\n(secret)\ntwo"),
+            (
+                "password authentication failed",
+                "password authentication failed",
+            ),
+        ] {
+            assert_eq!(hidden_in(said, []), shown);
+        }
+    }
 
     #[test]
     fn a_command_line_is_hidden_only_if_it_has_a_secret() {

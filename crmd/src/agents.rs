@@ -306,10 +306,9 @@ fn hide_secrets(action: &Action, outcome: &mut Outcome) {
     let own = own.filter(|(name, _)| !scheduler::digest::is_meta(name));
     let own = own.map(|(name, value)| (name.as_str(), value.as_str()));
     for text in [&mut outcome.reason, &mut outcome.stderr] {
-        let lines = text
-            .lines()
-            .map(|it| cib::secrets::hidden_in(it, own.clone()));
-        *text = Vec::from_iter(lines).join("\n");
+        if !text.is_empty() {
+            *text = cib::secrets::hidden_in(text.trim_end_matches('\n'), own.clone());
+        }
     }
 }
 

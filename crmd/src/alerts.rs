@@ -257,7 +257,11 @@ impl Alerts {
     fn finished(&self, call: &Call, finished: &Finished) {
         let alert = &call.alert;
         let output = [finished.stderr.text(), finished.stdout.text()].join(" ");
-        let output = output.trim().replace('\n', " | ");
+        let given = call
+            .environment
+            .iter()
+            .map(|it| (it.0.as_str(), it.1.as_str()));
+        let output = cib::secrets::hidden_in(output.trim(), given).replace('\n', " | ");
         match finished.end {
             End::Exited(0) => {
                 self.done(call, |_| {}, false);

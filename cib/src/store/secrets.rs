@@ -1,6 +1,6 @@
 //! Reads the files of [secret parameters](crate::secrets).
 
-use crate::secrets::{PREFIX, Secret};
+use crate::secrets::{PREFIX, Secret, revealing};
 use std::{cmp::Reverse, collections::BTreeMap, fs, path::Path};
 
 /// Where Pacemaker's `cibsecret` keeps `RESOURCE/PARAMETER`.
@@ -20,12 +20,14 @@ pub struct Revealed {
 }
 
 impl Revealed {
-    /// Replaces the secrets in a text, such as an agent's output. The text may have only single lines of a secret.
+    /// Replaces the secrets in a text, such as an agent's output. The text may have only single lines of a secret, or the password in a command line.
     pub fn hide_in(&self, text: &mut String) {
         let whole = self.values.iter().map(|value| value.trim());
         let lines = self.values.iter().flat_map(|value| value.lines());
         let lines = lines.map(str::trim).filter(|l| l.len() >= SHORTEST_LINE);
-        let mut parts: Vec<&str> = whole.filter(|v| !v.is_empty()).chain(lines).collect();
+        let inside = self.values.iter().flat_map(|value| revealing("", value));
+        let all = whole.filter(|v| !v.is_empty()).chain(lines).chain(inside);
+        let mut parts: Vec<&str> = all.collect();
         // One secret may contain another.
         parts.sort_by_key(|part| Reverse(part.len()));
         for part in parts {
@@ -110,14 +112,19 @@ mod tests {
     #[test]
     fn neither_a_line_of_a_secret_nor_the_rest_of_a_longer_one_shows() {
         let revealed = Revealed {
-            values: ["open", "open-sesame", "first line\nsecond\n"]
-                .map(str::to_owned)
-                .to_vec(),
+            values: [
+                "open",
+                "open-sesame",
+                "first line\nsecond\n",
+                "up --token barley",
+            ]
+            .map(str::to_owned)
+            .to_vec(),
             ..Revealed::default()
         };
-        let mut said = "open-sesame and first line".to_owned();
+        let mut said = "open-sesame and first line, barley".to_owned();
         revealed.hide_in(&mut said);
-        assert_eq!(said, "(secret) and (secret)");
+        assert_eq!(said, "(secret) and (secret), (secret)");
     }
 
     #[test]

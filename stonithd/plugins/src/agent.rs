@@ -1,7 +1,7 @@
 //! Fence agents (`fence_*`), called as their API specifies. Parameters are passed as `name=value` lines on standard input,
 //! never in argv or the environment, where others could read a password.
 
-use super::{Declaration, Plugin, Until, declarations, failed, last_words};
+use super::{Declaration, Plugin, Until, declarations, failed, last_words, secret::hidden_in};
 use crate::{fault::Fault, sbd_disks};
 use cib::{Element, fencing::Kind, value::boolean};
 use futures::future::BoxFuture;
@@ -254,7 +254,7 @@ fn result(call: &Call, done: &Finished) -> CallResult {
             "{} {} exited with code {code}: {}",
             call.kind,
             call.action,
-            last_words(&done.stderr.text())
+            last_words(&hidden_in(&done.stderr.text(), &call.parameters))
         )),
     }
 }
@@ -327,7 +327,7 @@ while IFS= read -r line; do
 done
 case "$action" in
 metadata) echo '<?xml version="1.0" ?><resource-agent name="fence_t"><parameters><parameter name="plug"/></parameters><actions><action name="off"/><action name="on"/><action name="status"/><action name="list"/></actions></resource-agent>' ;;
-off) [ "$password" = secret ] || { printf "%s\n\n" "2026-12-24 09:41:03,944 ERROR: Login failed" "2026-12-24 09:41:03,945 ERROR: Please use '-h' for usage" >&2; exit 1; }; echo "$plug" > "$state" ;;
+off) [ "$password" = secret ] || { printf "%s\n\n" "2026-12-24 09:41:03,944 ERROR: Login failed with $password" "2026-12-24 09:41:03,945 ERROR: Please use '-h' for usage" >&2; exit 1; }; echo "$plug" > "$state" ;;
 on) rm -f "$state" ;;
 disable) ;;
 status) [ -f "$state" ] && exit 2; exit 0 ;;
@@ -470,7 +470,7 @@ esac
         );
         assert_eq!(
             run(Verb::Off, "wrong").await,
-            CallResult::Failed("fence_t off exited with code 1: Login failed".into())
+            CallResult::Failed("fence_t off exited with code 1: Login failed with (secret)".into())
         );
         assert_eq!(run(Verb::Status, "").await, CallResult::Status(Power::On));
         assert_eq!(run(Verb::Off, "secret").await, CallResult::Done);

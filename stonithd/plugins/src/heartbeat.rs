@@ -3,7 +3,7 @@
 
 use super::{
     PATH, ParameterError, Plugin, Until, VALIDATE, failed, last_words,
-    secret::{Secret, first_line},
+    secret::{Secret, first_line, hidden_in},
 };
 use crate::fault::Fault;
 use cib::{Element, suggest, value::boolean};
@@ -198,7 +198,7 @@ async fn said(kind: &str, path: &Path, what: &str, limit: Duration) -> Result<St
     let done = done.map_err(Fault::passing)?;
     match done.end {
         End::Exited(0) => Ok(done.stdout.text_by(cib::decode::text).trim().to_owned()),
-        _ => Err(complaint(kind, what, &done)),
+        _ => Err(complaint(kind, what, &done, &BTreeMap::new())),
     }
 }
 
@@ -214,14 +214,19 @@ fn program(kind: &str, path: &Path, limit: Duration) -> Program {
 }
 
 /// Describes a failure, with the plugin's last line of output.
-fn complaint(kind: &str, what: &str, done: &Finished) -> Fault {
+fn complaint(
+    kind: &str,
+    what: &str,
+    done: &Finished,
+    parameters: &BTreeMap<String, String>,
+) -> Fault {
     let how = match done.end {
         End::Exited(code) => format!("exited with code {code}"),
         End::TimedOut => return Fault::uncertain(format!("{kind} {what} timed out")),
         End::Signalled(signal) => format!("was killed by signal {signal}"),
         End::Cancelled => "was cancelled".to_owned(),
     };
-    let said = done.stderr.text();
+    let said = hidden_in(&done.stderr.text(), parameters);
     let last = last_words(&said);
     let last = last.strip_prefix(SAYS).unwrap_or(last).trim();
     Fault::uncertain(format!("{kind} {what} {how}: {last}"))
@@ -286,7 +291,7 @@ impl Heartbeat {
         match (done.end, call.verb) {
             (End::Exited(0), Verb::List) => Ok(CallResult::Targets(hosts(&done.stdout.text()))),
             (End::Exited(0), _) => Ok(CallResult::Done),
-            _ => Err(complaint(&call.kind, what, &done)),
+            _ => Err(complaint(&call.kind, what, &done, &call.parameters)),
         }
     }
 

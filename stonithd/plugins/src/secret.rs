@@ -2,8 +2,10 @@
 
 use super::{Until, declaration::Given, program};
 use crate::fault::Fault;
+use cib::secrets::is_sensitive;
 use process::End;
 use std::{
+    collections::BTreeMap,
     fmt, fs,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
@@ -73,6 +75,27 @@ fn first_of(parameter: &str, text: &str) -> Result<Secret, Fault> {
     }
 }
 
+/// Returns what an outside program has said, without the secrets of the device: those in its parameters, and those in the files
+/// that these name, also behind `cat`. The path of such a file stays, because the program may say that it cannot read it.
+pub(super) fn hidden_in(said: &str, parameters: &BTreeMap<String, String>) -> String {
+    let known = parameters.iter().map(|(name, value)| {
+        let path = value.strip_prefix("cat ").unwrap_or(value);
+        let names_file = name.ends_with("_file") || name.ends_with("_script") && path != value;
+        match names_file && is_sensitive(name) {
+            true => (
+                name.as_str(),
+                first_line(name, path).map(|it| it.0).unwrap_or_default(),
+            ),
+            false => (name.as_str(), value.clone()),
+        }
+    });
+    let known = Vec::from_iter(known);
+    cib::secrets::hidden_in(
+        said,
+        known.iter().map(|(name, value)| (*name, value.as_str())),
+    )
+}
+
 /// Returns the output of a shell command, as with fence agents.
 async fn printed(parameter: &str, command: &str, until: Until) -> Result<String, Fault> {
     let done = program("/bin/sh", until.left())
@@ -83,7 +106,7 @@ async fn printed(parameter: &str, command: &str, until: Until) -> Result<String,
     match done.end {
         End::Exited(0) => Ok(done.stdout.text()),
         other => Err(Fault::passing(format!(
-            "{parameter} '{command}' failed: {other:?}"
+            "the command in {parameter} failed: {other:?}"
         ))),
     }
 }
@@ -155,6 +178,24 @@ mod tests {
         fs::write(&file, "\u{feff}sesame\r\n").unwrap();
         let read = first_line("password_file", file.path().to_str().unwrap());
         assert_eq!(read.unwrap().0, "sesame");
+    }
+
+    #[test]
+    fn a_program_may_repeat_the_path_of_a_password_but_no_password() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, "sesame\n").unwrap();
+        let path = file.path().to_str().unwrap();
+        for (name, value) in [
+            ("passwd", "sesame".to_owned()),
+            ("password_file", path.to_owned()),
+            ("password_script", format!("cat {path}")),
+        ] {
+            let shown = hidden_in(
+                &format!("sesame from {path} is wrong"),
+                &[(name.to_owned(), value)].into(),
+            );
+            assert_eq!(shown, format!("(secret) from {path} is wrong"));
+        }
     }
 
     #[test]

@@ -93,7 +93,7 @@ fn said(words: &[&str]) -> String {
     }
 }
 
-/// Masks the secret values, and returns them. Comments are dropped, because old settings are often kept in them.
+/// Masks the secret values, and returns the texts that would give them away. Comments are dropped, because old settings are often kept in them.
 fn hide_passwords(element: &mut Element) -> Vec<String> {
     element
         .nodes_mut()
@@ -104,16 +104,16 @@ fn hide_passwords(element: &mut Element) -> Vec<String> {
         .attr("value")
         .filter(|value| secrets::must_hide(name, value))
     {
-        hidden.push(value.to_owned());
+        let parts = secrets::revealing(name, value);
+        hidden.extend(parts.into_iter().map(str::to_owned));
         element.set_attr("value", MASK);
     }
     hidden
 }
 
-/// Masks the passwords that an agent or an earlier release has printed. Values such as `1` and `true` occur everywhere, and stay.
+/// Masks the passwords that an agent or an earlier release has printed.
 fn masked(text: String, passwords: &[String]) -> String {
-    let is_distinct = |value: &&String| value.len() > 3 && cib::value::boolean(value).is_none();
-    let mut distinct: Vec<&String> = passwords.iter().filter(is_distinct).collect();
+    let mut distinct: Vec<&String> = passwords.iter().collect();
     // One password may be a part of another.
     distinct.sort_by_key(|value| Reverse((value.len(), *value)));
     distinct.dedup();
