@@ -8,6 +8,7 @@ mod extras;
 mod history;
 mod nodes;
 mod placement_constraints;
+mod reach;
 mod resources;
 
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ use crate::{
 
 pub use crate::model::{NodeIndex, ResourceIndex, Role, Table};
 pub use crate::read::failures::Expiry;
+pub use reach::Reach;
 
 /// Everything a status tool can show.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -134,6 +134,11 @@ fn probe_top(c: &Cluster, rsc: RscIx) -> RscIx {
 
 /// Whether the state of a resource on a node is unknown, and is to be found out.
 pub(super) fn wanted(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
+    is_permitted(c, rsc, node) && !is_state_known(c, rsc, node)
+}
+
+/// Whether the kind of a resource and its constraints permit a probe on a node.
+pub(crate) fn is_permitted(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
     let r = &c.rscs[rsc];
     if c.is_remote_node(node) {
         if r.is_fence_device() || !r.traits.allow_remote || r.is_connection() {
@@ -159,10 +164,8 @@ pub(super) fn wanted(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
     }
     // A check can be asked where its container does not run. Otherwise a clean-up would leave it unknown.
     let is_check = || Agent::new(r.provider.as_deref(), &r.agent).has(Capability::AsksAsClient);
-    if r.container.is_some() && !r.is_connection() && !is_check() || r.is_removed() {
-        return false;
-    }
-    !is_state_known(c, rsc, node)
+    let is_contained = r.container.is_some() && !r.is_connection() && !is_check();
+    !is_contained && !r.is_removed()
 }
 
 fn is_state_known(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {

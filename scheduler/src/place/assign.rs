@@ -62,6 +62,16 @@ pub(crate) fn apply_criteria(c: &mut Cluster) {
     }
 }
 
+/// Turns only the location constraints into scores, without what passes: health, locks, failures and stickiness.
+pub(crate) fn apply_constraints(c: &mut Cluster) {
+    for at in 0..c.top.len() {
+        apply_locations(c, c.top[at]);
+        for node in c.nodes.indices() {
+            apply_exclusive(c, c.top[at], node);
+        }
+    }
+}
+
 fn apply_health(c: &mut Cluster) {
     let strategy = c.options.health_strategy;
     if strategy == "none" {

@@ -18,6 +18,7 @@ mod observed_instances;
 mod options;
 mod properties;
 mod purged;
+mod reach;
 mod recorded;
 mod recoveries;
 mod small;
