@@ -464,6 +464,10 @@ impl Start<'_> {
         servers.push(tokio::spawn(reporting));
         let own = NodeName::from(self.config.node.name.as_str());
         let secrets = self.config.paths.secrets_dir();
+        if client.is_remote {
+            let cleaning = crate::secret_cleanup::run(own.clone(), secrets.clone(), client.clone());
+            servers.push(tokio::spawn(cleaning));
+        }
         servers.push(tokio::spawn(crate::secret_status::tell(
             own.clone(),
             secrets,

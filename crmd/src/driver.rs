@@ -281,6 +281,7 @@ impl Driver {
             Event::MayRejoin { reply } => answer(reply, self.node.may_rejoin()),
             Event::Snapshot { reply } => answer(reply, self.node.snapshot()),
             Event::View { reply } => answer(reply, self.node.view(self.now())),
+            Event::ParametersInUse { reply } => answer(reply, self.node.parameters_in_use()),
             Event::Figures { reply } => answer(reply, self.node.figures(self.now())),
             Event::Recovered => {
                 self.recovered = true;

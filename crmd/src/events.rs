@@ -85,6 +85,11 @@ pub(crate) enum Event {
         /// Where it goes.
         reply: oneshot::Sender<NodeView>,
     },
+    /// Asks for the parameters that this node's agents still need.
+    ParametersInUse {
+        /// Where they go.
+        reply: oneshot::Sender<std::collections::BTreeSet<(String, String)>>,
+    },
     /// Asks for the numbers that metrics show.
     Figures {
         /// Where it goes.

@@ -50,6 +50,7 @@ mod saved_inputs;
 mod sbd;
 mod schedule;
 mod search;
+mod secret_cleanup;
 mod secret_status;
 mod set_aside;
 mod sides;

@@ -200,8 +200,8 @@ struct ReaderCalls {
 #[tonic::async_trait]
 impl Reader for ReaderCalls {
     async fn read(&self, request: Request<ReadRequest>) -> Result<Response<ReadReply>, Status> {
-        self.gate.any_caller(&request)?;
-        let xml = crate::remote::shown(&self.client).await?;
+        let caller = self.gate.any_caller(&request)?;
+        let xml = crate::remote::shown(&self.client, caller.named.node.clone()).await?;
         Ok(Response::new(ReadReply { xml }))
     }
 }

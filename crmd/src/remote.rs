@@ -2,8 +2,15 @@
 
 use crate::{calls::ending, local_server::Client, raft_net::MAX_MESSAGE_BYTES, threads};
 use cib::Element;
-use crmd_core::{Node, entry::Member};
-use proto::peer::{ReadRequest, reader_client::ReaderClient};
+use crmd_core::{
+    Node,
+    disclosure::{self, Disclosure},
+    entry::Member,
+};
+use proto::{
+    peer::{ReadRequest, reader_client::ReaderClient},
+    tasks::{Task, task::Kind},
+};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -85,12 +92,31 @@ async fn fetch(client: &Client) -> Option<Element> {
 }
 
 /// Returns this member's document for a remote node. Such readers have the queue of those with limited rights.
-pub(crate) async fn shown(client: &Client) -> Result<String, Status> {
+pub(crate) async fn shown(client: &Client, node: String) -> Result<String, Status> {
     let turn = client.bound_readers.clone().lock_owned().await;
     let document = client.document();
     let writing = client.work.compute(&threads::TOOLS, move || {
         let _turn = turn;
-        cib::remote::without_passwords(document).to_xml_compact()
+        disclosure::document_for(&node, document).to_xml_compact()
     });
     writing.await.map_err(|_| ending())
+}
+
+/// Returns a task as a remote node may get it. Only resources that are about to be added have secrets that it may not need.
+pub(crate) async fn task_for(client: &Client, node: &str, mut task: Task) -> Result<Task, Status> {
+    if let Some(Kind::Inventory(asked)) = &mut task.kind
+        && !asked.additions.is_empty()
+    {
+        let (node, document) = (node.to_owned(), client.document());
+        let text = std::mem::take(&mut asked.additions);
+        let hiding = client.work.compute(&threads::TOOLS, move || {
+            let now_s = jiff::Timestamp::now().as_second();
+            let new = Element::parse(&text).map_err(|e| {
+                Status::invalid_argument(format!("the new resources are not XML: {e}"))
+            })?;
+            Ok::<_, Status>(Disclosure::additions_for(&node, document, new, now_s).to_xml_compact())
+        });
+        asked.additions = hiding.await.map_err(|_| ending())??;
+    }
+    Ok(task)
 }

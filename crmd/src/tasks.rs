@@ -123,6 +123,12 @@ impl TaskDispatcher {
 
     async fn pass_to(&self, node: &str, task: Task) -> Outcome {
         let answer = async {
+            let known = self.client.members.everybody().remove(node);
+            // A node that is not known yet may be a remote one by the time that it is connected.
+            let task = match node == self.own || known.is_some_and(|it| !it.is_remote()) {
+                true => task,
+                false => crate::remote::task_for(&self.client, node, task).await?,
+            };
             match node == self.own {
                 true => self.runner.perform(task).await,
                 false => despite_broken_connections(&task, || self.call(node, task.clone())).await,

@@ -24,7 +24,7 @@ use transport::{
 };
 
 /// Largest accepted configuration.
-const MAX_MESSAGE_BYTES: usize = 64 * 1024 * 1024;
+pub(crate) const MAX_MESSAGE_BYTES: usize = 64 * 1024 * 1024;
 
 /// How long crmd may be away before that is logged: it starts at the same time as stonithd.
 const QUIET: Duration = Duration::from_secs(3);

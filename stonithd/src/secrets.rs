@@ -1,7 +1,8 @@
-//! Keeps passwords and keys of fence devices in files that only root can read. The files have the same path on every node, so the
+//! Keeps passwords and keys of fence devices in files that only root can read. The files have the same path on every member, so the
 //! configuration can name the file instead of containing the secret.
 
 pub(crate) mod parameters;
+pub(crate) mod remotes;
 
 use std::path::{Path, PathBuf};
 use stonithd_plugins::fault::Fault;

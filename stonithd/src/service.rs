@@ -7,7 +7,8 @@ use crate::{
     hardware,
     machine::Plugin,
     peers::{Peers, empty_answer},
-    relayed, resumed, secrets,
+    relayed, resumed,
+    secrets::{self, remotes::Permissions},
 };
 use cib::acl;
 use crmd_core::{
@@ -83,6 +84,8 @@ pub(crate) struct Service {
     pub(crate) crmd: LocalConnector,
     /// Connects to the fencing daemons of other nodes.
     pub(crate) peers: Peers,
+    /// Says which files may go to a remote node.
+    pub(crate) permissions: Permissions,
     /// Id that the firmware gives this machine; empty if it is not known.
     pub(crate) machine: String,
     /// Paths of this node's files.
@@ -168,6 +171,25 @@ impl Service {
             Callers::Local => others.collect(),
             Callers::Peers => Vec::new(),
         }
+    }
+
+    /// Returns those of these nodes that may have a file, and the failures for those of which that is unknown.
+    async fn recipients(&self, nodes: Vec<String>, file: &Path) -> (Vec<String>, Vec<Kept>) {
+        let (mut permitted, mut failed) = (Vec::new(), Vec::new());
+        let members = self.members.everybody();
+        for node in nodes {
+            let answer = match members.get(&node).map(|member| member.is_remote()) {
+                Some(false) => Ok(true),
+                Some(true) => self.permissions.permits(&node, file).await,
+                None => Err(Status::not_found(format!("no address is known for {node}"))),
+            };
+            match answer {
+                Ok(true) => permitted.push(node),
+                Ok(false) => {}
+                Err(status) => failed.push(kept(&node, Err(Fault::passing(status.message())))),
+            }
+        }
+        (permitted, failed)
     }
 
     async fn get<T>(&self, make: impl FnOnce(oneshot::Sender<T>) -> Event) -> Result<T, Status> {
@@ -657,6 +679,10 @@ impl Fencing for Service {
             false => secrets::keep(&dir, &asked.name, &asked.secret),
         };
         let here = here.map(|path| path.display().to_string());
+        let (others, failed) = match asked.remove {
+            true => (others, Vec::new()),
+            false => self.recipients(others, &dir.join(&asked.name)).await,
+        };
         let ask = |mut client: FencingClient<Channel>| {
             let asked = asked.clone();
             async move { client.keep(asked).await }
@@ -669,7 +695,9 @@ impl Fencing for Service {
             });
             own.unwrap_or_else(|problem| kept(&node, Err(problem)))
         });
-        let nodes = std::iter::once(kept(&self.node, here)).chain(answers);
+        let nodes = std::iter::once(kept(&self.node, here))
+            .chain(answers)
+            .chain(failed);
         Ok(Response::new(KeepReply {
             nodes: nodes.collect(),
         }))
@@ -678,16 +706,14 @@ impl Fencing for Service {
     async fn fetch(&self, request: Request<FetchRequest>) -> Result<Response<FetchReply>, Status> {
         let caller = transport::tls::peer(request.extensions())?.named.clone();
         let name = request.into_inner().name;
-        if self.members.listed(&caller)?.is_remote() {
-            let own = cib::remote::secrets_for(&self.latest.get(), &caller.node);
-            if own.iter().all(|secret| secret.file() != name) {
-                let text = format!("nothing that may run on {} needs that secret", caller.node);
-                return Err(Status::permission_denied(text));
-            }
-        }
+        let is_remote = self.members.listed(&caller)?.is_remote();
         let path = secrets::of_parameter(&self.paths.secrets_dir(), &name);
-        let content = std::fs::read(path.map_err(Status::invalid_argument)?);
-        let content = content.map_err(|e| Status::not_found(e.to_string()))?;
+        let path = path.map_err(Status::invalid_argument)?;
+        if is_remote && !self.permissions.permits(&caller.node, &path).await? {
+            let text = format!("nothing that may run on {} needs that secret", caller.node);
+            return Err(Status::permission_denied(text));
+        }
+        let content = std::fs::read(path).map_err(|e| Status::not_found(e.to_string()))?;
         Ok(Response::new(FetchReply { content }))
     }
 

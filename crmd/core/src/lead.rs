@@ -302,7 +302,7 @@ impl Lead<'_> {
                     None => match self.local.facts.read(&request).filter(|_| is_remote) {
                         // It is not remembered like the answer to a change, because it is large and may be repeated.
                         Some(response) => {
-                            let response = remote_rights::without_secrets(response);
+                            let response = crate::disclosure::response_for_remote(response);
                             self.local
                                 .out
                                 .send(from, Message::ForwardReply { id, response });

@@ -30,8 +30,8 @@ pub use member::{
 pub use node::Node;
 pub use protocol::successor::Successor;
 pub use protocol::{
-    agents, command, confirmation, copies, electorate, entry, generation, host, ids, input,
-    journal, level, message, pause, record, request, settings, sides, software, tolerance,
+    agents, command, confirmation, copies, disclosure, electorate, entry, generation, host, ids,
+    input, journal, level, message, pause, record, request, settings, sides, software, tolerance,
     unsupported, view,
 };
 use protocol::{attributes, cause};

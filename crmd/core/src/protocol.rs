@@ -6,6 +6,7 @@ pub(crate) mod cause;
 pub mod command;
 pub mod confirmation;
 pub mod copies;
+pub mod disclosure;
 pub mod electorate;
 pub mod entry;
 pub mod generation;

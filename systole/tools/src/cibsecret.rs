@@ -14,10 +14,11 @@ use client::{
     output::Output,
     source::{Source, of_daemon},
 };
-use crmd_core::request::Request;
+use crmd_core::{disclosure::Disclosure, request::Request};
 use proto::fencing::KeepRequest;
 use scheduler::view::View;
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
     ffi::OsString,
     fs, io,
@@ -371,10 +372,10 @@ impl Cluster {
 
     /// Has all running members carry out a request. Another member on which it fails counts as absent from then on.
     fn on_all_nodes(&mut self, mut request: KeepRequest) -> Result<(), Failure> {
-        let is_needed_on = |node: &str| {
-            let own = cib::remote::secrets_for(&self.document, node);
-            own.iter().any(|secret| secret.file() == request.name)
-        };
+        // The daemon decides this too, unless it is of an earlier release and has not been restarted yet.
+        let disclosure = LazyCell::new(|| Disclosure::of(&self.document, client::time::now_s()));
+        let is_needed_on =
+            |node: &str| disclosure.permits_file(node, &self.dir.join(&request.name));
         let nodes = self
             .nodes
             .iter()

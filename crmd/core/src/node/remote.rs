@@ -5,12 +5,20 @@ use crate::{
     attributes::Attribute, command::Severity, entry::Member, evaluate, ids::NodeName,
     member::view_change::split_brain::claims_lead, message::Message,
 };
+use std::collections::BTreeSet;
 
 impl Node {
     /// Whether this is a remote node.
     #[must_use]
     pub fn is_remote(&self) -> bool {
         self.local.facts.identity.is_remote()
+    }
+
+    /// The names and values of the parameters that this node's agents still need, whatever the configuration says by now.
+    #[must_use]
+    pub fn parameters_in_use(&self) -> BTreeSet<(String, String)> {
+        let actions = self.local.facts.executor.actions_in_use();
+        actions.flat_map(|it| it.parameters.clone()).collect()
     }
 
     /// Makes a remote node exchange heartbeats with a full member, unless its briefing names that already. The shell calls this

@@ -5,6 +5,7 @@
 mod flood;
 mod keys;
 mod outsiders;
+mod remote_secrets;
 mod secrets;
 mod stranger;
 mod users;

@@ -1,5 +1,7 @@
 //! The coordinator's care for remote nodes: it briefs them, and keeps each admitted while its connection runs (safety.md, 44 and 46).
 
+mod disclosed;
+
 use crate::{
     document::Standing,
     evaluate, history,
@@ -13,20 +15,22 @@ use crate::{
     message::{Beat, Message},
     state::RESOURCE_NAMES,
 };
+use disclosed::Disclosed;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The briefing of each remote node, as it was last worked out.
 #[derive(Clone, Debug, Default)]
 pub(in crate::lead) struct Briefings {
     by_node: BTreeMap<NodeName, Briefing>,
+    disclosed: Disclosed,
     /// When they are next compared with what the nodes have. This node's heartbeats wake it often enough for that.
     next_ms: u64,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Briefing {
-    /// The last applied entry and the resources from which it was made.
-    basis: (Index, BTreeSet<String>),
+    /// The last applied entry, the resources and the version of the disclosure from which it was made.
+    basis: (Index, BTreeSet<String>, u64),
     text: String,
     digest: String,
     /// It is not sent again before this time.
@@ -49,6 +53,7 @@ impl Lead<'_> {
                 .briefings
                 .by_node
                 .retain(|node, _| facts.state.is_remote(node));
+            self.c.briefings.disclosed.review(facts);
         }
         for node in &remotes {
             if is_due && self.is_ready(node) {
@@ -82,11 +87,14 @@ impl Lead<'_> {
     /// Sends a remote node its briefing, if it has asked for it or has another one.
     pub(crate) fn brief(&mut self, node: &NodeName, has_asked: bool) {
         let (facts, ms) = (&self.local.facts, self.local.facts.ms());
-        let briefing = self.c.briefings.by_node.entry(node.clone()).or_default();
-        let basis = (facts.state.applied, resources_on(facts, node));
+        let briefings = &mut self.c.briefings;
+        let (version, disclosure) = briefings.disclosed.current(facts);
+        let briefing = briefings.by_node.entry(node.clone()).or_default();
+        let basis = (facts.state.applied, resources_on(facts, node), version);
         if briefing.basis != basis {
-            let text = String::from_utf8(facts.state.briefing(node, &basis.1).snapshot())
-                .unwrap_or_default();
+            let text =
+                String::from_utf8(facts.state.briefing(node, &basis.1, disclosure).snapshot())
+                    .unwrap_or_default();
             if text != briefing.text {
                 (briefing.digest, briefing.again_ms) = (evaluate::digest_of_text(&text), 0);
             }

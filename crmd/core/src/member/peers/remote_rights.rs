@@ -181,14 +181,3 @@ fn denial(remote: &NodeName) -> String {
         "{remote} is a remote node, which may only read the status and set its own attributes: run this on a member"
     )
 }
-
-/// An answer without the values that a remote node may not read.
-pub(crate) fn without_secrets(mut response: Response) -> Response {
-    if let Response::PrivateAttributes(all) = &mut response {
-        let secret = all
-            .iter_mut()
-            .filter(|(_, name, value)| cib::secrets::must_hide(name, value));
-        secret.for_each(|(.., value)| "****".clone_into(value));
-    }
-    response
-}

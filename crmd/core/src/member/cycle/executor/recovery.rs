@@ -198,6 +198,19 @@ impl Executor {
         unseen.iter().map(end_ms).chain(late).max().unwrap_or(0)
     }
 
+    /// The actions whose parameters are still needed: those of the resources that may run here, which their stops will get
+    /// (safety.md, 13a), and those that run, wait or recur.
+    pub(crate) fn actions_in_use(&self) -> impl Iterator<Item = &AgentAction> {
+        let jobs = self.slots.values().flat_map(|slot| {
+            let current = slot.current.iter().map(|it| &it.job);
+            let recurring = slot.recurring.values().map(|it| &it.job);
+            current.chain(&slot.queue).chain(recurring)
+        });
+        let arriving = self.arrivals.limits().map(|(by, _)| by);
+        let running = self.started.all().chain(arriving);
+        running.chain(jobs.map(|job| &job.action))
+    }
+
     /// The records about executions for a rewritten journal.
     pub(crate) fn records(&self) -> Vec<JournalRecord> {
         let mut records = vec![JournalRecord::Term(self.term)];

@@ -2,11 +2,12 @@
 //!
 //! It names the full members and that node, and has the resources that run there. With their orders, also those that lead through
 //! other nodes, that is enough to stop them without a quorum. It has no fence device, and nothing about other remote nodes, so its size does not grow with their number.
+//! Which secrets it has is decided by [`Disclosure`].
 
 mod orders;
 
 use super::{MemberState, Replicated};
-use crate::{entry::Member, evaluate, ids::NodeName};
+use crate::{disclosure::Disclosure, entry::Member, evaluate, ids::NodeName};
 use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,12 @@ pub(crate) const RESOURCE_NAMES: [&str; 4] = ["rsc", "with-rsc", "first", "then"
 
 impl Replicated {
     /// The briefing for a remote node that has these resources. It changes only with what concerns that node.
-    pub(crate) fn briefing(&self, node: &NodeName, resources: &BTreeSet<String>) -> Self {
+    pub(crate) fn briefing(
+        &self,
+        node: &NodeName,
+        resources: &BTreeSet<String>,
+        disclosure: &Disclosure,
+    ) -> Self {
         let full = self.full_members().iter();
         let others = full.map(|(name, member)| {
             (
@@ -31,7 +37,8 @@ impl Replicated {
             .get(node)
             .map(|own| (node.clone(), own.clone()));
         let members: BTreeMap<_, _> = others.chain(own).collect();
-        let cib = excerpt(&self.cib, |name| members.contains_key(name), resources);
+        let mut cib = excerpt(&self.cib, |name| members.contains_key(name), resources);
+        disclosure.apply_to_briefing(node, &mut cib);
         let intents = self
             .intents
             .iter()

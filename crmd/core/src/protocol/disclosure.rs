@@ -1,0 +1,347 @@
+//! The one rule for which secrets a remote node learns (safety.md, 44).
+//!
+//! It gets the passwords of alerts, and the secrets that its agents would be given for the resources that may run or be probed
+//! there. It gets nothing else that [counts as secret](cib::secrets::must_hide). Every daemon that sends something to a remote
+//! node asks here; no tool is relied on for that.
+
+use crate::request::Response;
+use cib::{
+    Element,
+    remote::HIDDEN,
+    secrets::{Secret, must_hide},
+};
+use scheduler::view::Reach;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
+
+/// Names with their values.
+type Values = BTreeSet<(String, String)>;
+
+/// What is in the path of every file that the cluster keeps a secret in.
+const FOLDER: &str = "/secrets/";
+
+/// How the names of node attributes begin that the cluster makes of a resource's name, which may sound like a secret.
+const NAMED_AFTER_RESOURCES: [&str; 4] = ["fail-count-", "last-failure-", "master-", "systole-"];
+
+/// The secrets that each remote node may have.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Disclosure {
+    reach: Reach,
+    of_alerts: Values,
+}
+
+impl Disclosure {
+    /// Works it out from a member's document, with its status, for the moment `now_s` (seconds since the epoch).
+    #[must_use]
+    pub fn of(document: &Element, now_s: i64) -> Self {
+        let configuration = document.child("configuration").into_iter();
+        let mut pairs = configuration
+            .flat_map(Element::descendants)
+            .filter_map(pair);
+        let reach = match pairs.any(|(name, value)| is_guarded(name, value)) {
+            true => Reach::of(document, now_s, is_guarded),
+            false => Reach::default(),
+        };
+        let parts = || section(document, "alerts").flat_map(Element::descendants);
+        let shared = parts().filter_map(|it| document.find_id(it.attr("id-ref")?));
+        let pairs = parts().chain(shared.flat_map(|it| it.children().chain([it])));
+        // The value of a reference is never given to an alert.
+        let plain = pairs
+            .filter_map(pair)
+            .filter(|it| Secret::of(it.0, it.1).is_none());
+        Self {
+            reach,
+            of_alerts: plain.map(|it| (it.0.to_owned(), it.1.to_owned())).collect(),
+        }
+    }
+
+    /// Whether a remote node may have a file of the folder with the secrets.
+    #[must_use]
+    pub fn permits_file(&self, node: &str, file: &Path) -> bool {
+        self.values(node)
+            .any(|(name, value)| refers_to(name, value, file))
+    }
+
+    /// Returns resources that are about to be added as a remote node may read them. `document` does not have them yet.
+    #[must_use]
+    pub fn additions_for(
+        node: &str,
+        mut document: Element,
+        mut new: Element,
+        now_s: i64,
+    ) -> Element {
+        let configuration = document.child_or_insert("configuration");
+        for section in new.children() {
+            let into = configuration.child_or_insert(section.name());
+            section.children().for_each(|it| into.push(it.clone()));
+        }
+        let disclosure = Self::of(&document, now_s);
+        let own = BTreeSet::from_iter(disclosure.values(node));
+        hide(&mut new, &|name, value| {
+            must_hide(name, value) && !own.contains(&(name, value))
+        });
+        new
+    }
+
+    /// When time alone may change what is disclosed, in seconds since the epoch.
+    pub(crate) fn recheck_at_s(&self) -> Option<i64> {
+        self.reach.recheck_at_s
+    }
+
+    /// Hides in a briefing the secrets that its node may not have. Adds a template for each resource with secrets that may come
+    /// there, with the parameters that lead to files: the node fetches those, so it has them before a probe or a start.
+    pub(crate) fn apply_to_briefing(&self, node: &str, excerpt: &mut Element) {
+        let whole = excerpt.clone();
+        let own = BTreeSet::from_iter(self.values(node).chain(deciding_attributes(&whole, node)));
+        hide(excerpt, &|name, value| {
+            is_secret(name, value) && !own.contains(&(name, value))
+        });
+        let present = BTreeSet::from_iter(whole.descendants().filter_map(pair));
+        let ids = BTreeSet::from_iter(whole.descendants().filter_map(Element::id));
+        let resources = excerpt
+            .child_or_insert("configuration")
+            .child_or_insert("resources");
+        for (id, values) in self.resources(node) {
+            let all = values.iter().map(|it| (it.0.as_str(), it.1.as_str()));
+            let files = Vec::from_iter(all.filter(|it| leads_to_file(it.0, it.1)));
+            if !ids.contains(id.as_str()) {
+                resources.push(template(id, &files));
+            } else if files.iter().any(|it| !present.contains(it)) {
+                // It takes them from a set that belongs to a resource of another node.
+                resources.push(template(&format!("{id}-shared"), &files));
+            }
+        }
+    }
+
+    fn resources(&self, node: &str) -> impl Iterator<Item = (&String, &Values)> + use<'_> {
+        self.reach
+            .by_node
+            .get(node)
+            .into_iter()
+            .flat_map(BTreeMap::iter)
+    }
+
+    fn values(&self, node: &str) -> impl Iterator<Item = (&str, &str)> + use<'_> {
+        let of_resources = self.resources(node).flat_map(|(_, values)| values);
+        let all = of_resources.chain(&self.of_alerts);
+        all.map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    /// Whether a remote node can tell all the files that it may have, from this disclosure and its briefing. The document that it
+    /// reads has stars in place of most references, and a coordinator of an earlier release briefs it only on what runs there.
+    #[must_use]
+    pub fn is_completed_by(&self, node: &str, briefing: &Element) -> bool {
+        let mut all = self.resources(node);
+        all.all(|(id, values)| {
+            values.iter().all(|it| it.1 != HIDDEN) || briefing.find_id(id).is_some()
+        })
+    }
+}
+
+/// Whether a parameter refers to a file of the folder with the secrets: by the reference of `cibsecret`, or by its path.
+#[must_use]
+pub fn refers_to(name: &str, value: &str, file: &Path) -> bool {
+    if let Some(secret) = Secret::of(name, value) {
+        return file.ends_with(secret.file());
+    }
+    let goes_on = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    let path = file.to_string_lossy();
+    let mut rests = value.split(&*path).skip(1);
+    rests.any(|rest| !rest.starts_with(goes_on))
+}
+
+/// Returns a member's document as the tools of a remote node may read it: without any secret, because they need none. That
+/// node's own transient attributes stay, since they come from there.
+#[must_use]
+pub fn document_for(node: &str, mut document: Element) -> Element {
+    if let Some(configuration) = document.child_mut("configuration") {
+        hide(configuration, &must_hide);
+    }
+    let states = document
+        .child_mut("status")
+        .into_iter()
+        .flat_map(Element::children_mut);
+    let others = states.filter(|state| state.attr("uname") != Some(node));
+    for attributes in others.filter_map(|state| state.child_mut("transient_attributes")) {
+        hide(attributes, &|name, value| {
+            // Agents compare the flags and scores of other nodes, whatever they are called.
+            let is_flag = value.len() <= 3 || cib::value::boolean(value).is_some();
+            let is_own = NAMED_AFTER_RESOURCES.iter().any(|it| name.starts_with(it));
+            !is_flag && must_hide(if is_own { "" } else { name }, value)
+        });
+    }
+    document
+}
+
+/// Returns the answer to a request without the values that a remote node may not read.
+pub(crate) fn response_for_remote(mut response: Response) -> Response {
+    if let Response::PrivateAttributes(all) = &mut response {
+        let secret = all
+            .iter_mut()
+            .filter(|(_, name, value)| must_hide(name, value));
+        secret.for_each(|(.., value)| HIDDEN.clone_into(value));
+    }
+    response
+}
+
+/// Whether a value is a secret, or the reference to one.
+fn is_secret(name: &str, value: &str) -> bool {
+    must_hide(name, value) || Secret::of(name, value).is_some()
+}
+
+/// Whether a value is a secret, or may lead to a file with one.
+fn is_guarded(name: &str, value: &str) -> bool {
+    must_hide(name, value) || leads_to_file(name, value)
+}
+
+fn leads_to_file(name: &str, value: &str) -> bool {
+    Secret::of(name, value).is_some() || value.contains(FOLDER)
+}
+
+/// The name and the value of an element. What a rule compares with is no setting, and the rule would not work without it.
+fn pair(element: &Element) -> Option<(&str, &str)> {
+    let value = element
+        .attr("value")
+        .filter(|_| element.name() != "expression")?;
+    Some((element.attr("name").unwrap_or_default(), value))
+}
+
+/// Puts stars in place of the chosen values. Comments are dropped, because old settings are often kept in them.
+fn hide(element: &mut Element, is_hidden: &impl Fn(&str, &str) -> bool) {
+    if pair(element).is_some_and(|(name, value)| is_hidden(name, value)) {
+        element.set_attr("value", HIDDEN);
+    }
+    if element
+        .attr("description")
+        .is_some_and(|text| must_hide("", text))
+    {
+        element.set_attr("description", HIDDEN);
+    }
+    element
+        .nodes_mut()
+        .retain(|node| node.as_element().is_some());
+    element
+        .children_mut()
+        .for_each(|child| hide(child, is_hidden));
+}
+
+/// A node's own permanent attributes that rules ask for. Without a quorum, the node evaluates these rules itself.
+fn deciding_attributes<'e>(document: &'e Element, node: &str) -> Vec<(&'e str, &'e str)> {
+    let asked = document
+        .descendants()
+        .filter_map(|it| it.attr("attribute").or(it.attr("score-attribute")));
+    let asked = BTreeSet::from_iter(asked);
+    let nodes = section(document, "nodes").flat_map(Element::children);
+    let own = nodes.filter(|it| it.attr("uname") == Some(node));
+    let pairs = own.flat_map(Element::descendants).filter_map(pair);
+    pairs.filter(|(name, _)| asked.contains(name)).collect()
+}
+
+/// A template with these values. Unlike a primitive, it has no part in any decision.
+fn template(id: &str, values: &[(&str, &str)]) -> Element {
+    let mut set = Element::new("instance_attributes").with_attr("id", format!("{id}-secrets"));
+    for (number, (name, value)) in values.iter().enumerate() {
+        set.push(Element::nvpair(
+            format!("{id}-secrets-{number}"),
+            name,
+            value,
+        ));
+    }
+    Element::new("template").with_attr("id", id).with_child(set)
+}
+
+fn section<'e>(document: &'e Element, name: &str) -> impl Iterator<Item = &'e Element> + use<'e> {
+    let configuration = document.child("configuration");
+    configuration.and_then(|it| it.child(name)).into_iter()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn primitive(id: &str, name: &str, value: &str) -> String {
+        format!(
+            r#"<primitive id="{id}" class="ocf" provider="p" type="t"><instance_attributes id="{id}-set">
+            <nvpair id="{id}-pair" name="{name}" value="{value}"/></instance_attributes></primitive>"#
+        )
+    }
+
+    /// What begins with `away` is banned from the remote node x.
+    fn document(resources: &str) -> Element {
+        let text = format!(
+            r#"<cib><configuration><nodes><node id="1" uname="a"/></nodes><resources>{}{resources}</resources><constraints>
+            <rsc_location id="ban" rsc-pattern="^away" node="x" score="-INFINITY" resource-discovery="never"/>
+            </constraints></configuration></cib>"#,
+            cib::remote::connection("x").to_xml()
+        );
+        Element::parse(&text).unwrap()
+    }
+
+    #[test]
+    fn a_file_is_permitted_by_its_reference_or_its_whole_path() {
+        let [here, away] = ["one", "two"].map(|it| Secret::seal("text", it, "salt").0);
+        let resources = primitive("here", "text", &here.reference())
+            + &primitive("away", "text", &away.reference())
+            + &primitive("reader", "options", "-f /etc/secrets/cloud.token -v");
+        let disclosure = Disclosure::of(&document(&resources), 0);
+        let permits =
+            |name: &str| disclosure.permits_file("x", &Path::new("/etc/secrets").join(name));
+        assert!(permits(&here.file()) && permits("cloud.token"));
+        assert!(!permits(&away.file()) && !permits("cloud") && !permits("bmc.password"));
+    }
+
+    #[test]
+    fn new_resources_are_tried_only_with_the_passwords_of_those_that_may_go_there() {
+        let resources =
+            primitive("here", "password", "sesame") + &primitive("away", "password", "barley");
+        let new = Element::parse(&format!(
+            "<configuration><resources>{resources}</resources></configuration>"
+        ));
+        let text = Disclosure::additions_for("x", document(""), new.unwrap(), 0).to_xml();
+        assert!(
+            text.contains("sesame") && !text.contains("barley"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn only_a_briefing_with_all_that_may_come_completes_what_the_node_reads() {
+        let whole = document(&primitive("here", "password", "sesame"));
+        let read = Disclosure::of(&document_for("x", whole.clone()), 0);
+        let mut briefing = document("");
+        assert!(!read.is_completed_by("x", &briefing));
+        Disclosure::of(&whole, 0).apply_to_briefing("x", &mut briefing);
+        assert!(read.is_completed_by("x", &briefing));
+        assert!(!briefing.to_xml().contains("sesame"), "an order brings it");
+    }
+
+    #[test]
+    fn the_status_keeps_what_agents_and_tools_need() {
+        let state = |node: &str| {
+            let pairs = [
+                ("token", "sesame"),
+                ("alive-passes", "1"),
+                ("last-failure-keycloak", "1800000000"),
+            ];
+            let pairs = pairs.map(|(name, value)| Element::nvpair(name, name, value).to_xml());
+            format!(
+                r#"<node_state uname="{node}"><transient_attributes><instance_attributes>{}</instance_attributes></transient_attributes></node_state>"#,
+                pairs.concat()
+            )
+        };
+        let whole = Element::parse(&format!(
+            "<cib><status>{}{}</status></cib>",
+            state("a"),
+            state("x")
+        ));
+        let read = document_for("x", whole.unwrap());
+        let values = Vec::from_iter(read.descendants().filter_map(|it| it.attr("value")));
+        assert_eq!(
+            values,
+            [HIDDEN, "1", "1800000000", "sesame", "1", "1800000000"]
+        );
+    }
+}
