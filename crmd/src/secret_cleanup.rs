@@ -171,9 +171,14 @@ mod tests {
             let [whole, briefing] = [&*whole, briefing].map(|it| Element::parse(it).unwrap());
             Vec::from_iter(surplus("x", &whole, &briefing, files.into(), 0))
         };
-        assert_eq!(gone("<cib/>"), [Path::new("bmc.password")]);
         assert_eq!(
-            gone(r#"<cib><template id="db"/></cib>"#),
+            gone(r#"<cib><status><lrm_resource id="db"/></status></cib>"#),
+            [Path::new("bmc.password")]
+        );
+        assert_eq!(
+            gone(
+                r#"<cib><configuration><resources><template id="db"/></resources></configuration></cib>"#
+            ),
             ["bmc.password", &reference].map(Path::new)
         );
     }

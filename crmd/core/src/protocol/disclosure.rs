@@ -134,10 +134,10 @@ impl Disclosure {
     /// reads has stars in place of most references, and a coordinator of an earlier release briefs it only on what runs there.
     #[must_use]
     pub fn is_completed_by(&self, node: &str, briefing: &Element) -> bool {
+        let is_briefed =
+            |id: &str| section(briefing, "resources").any(|it| it.find_id(id).is_some());
         let mut all = self.resources(node);
-        all.all(|(id, values)| {
-            values.iter().all(|it| it.1 != HIDDEN) || briefing.find_id(id).is_some()
-        })
+        all.all(|(id, values)| values.iter().all(|it| it.1 != HIDDEN) || is_briefed(id))
     }
 }
 

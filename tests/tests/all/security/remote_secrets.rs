@@ -115,7 +115,8 @@ fn a_remote_node_learns_only_the_secrets_that_it_needs() {
     );
     let resources = [
         format!(
-            r#"<group id="g"><!-- password=MARK-comment -->{}{}</group>"#,
+            r#"<group id="g"><!-- password=MARK-comment -->{}{}{}</group>"#,
+set("meta_attributes", "apart", "collocated", "false"),
             teller("db", &(password("db", "MARK-runs") + &of_alpha)),
             teller("sibling", &password("sibling", "MARK-sibling"))
         ),
@@ -153,15 +154,9 @@ fn a_remote_node_learns_only_the_secrets_that_it_needs() {
         ),
         format!(r#"<rsc_location id="b4" rsc="with-role" role="Started" {there}/>"#),
     ];
-    // A member of a group that is stopped does not draw the others away.
-    let stopped = set("meta_attributes", "rests", "target-role", "Stopped");
-    let resources = resources.concat().replace(
-        r#"<instance_attributes id="sibling-set">"#,
-        &format!(r#"{stopped}<instance_attributes id="sibling-set">"#),
-    );
     let cluster = cluster(
         CommandLab::up(&program, &LAB),
-        &resources,
+        &resources.concat(),
         &constraints.concat(),
     );
     let alert = cluster.lab.share(
