@@ -186,7 +186,8 @@ set("meta_attributes", "apart", "collocated", "false"),
     }
     assert_has(&given(&cluster), "start db remote1 MARK-runs");
     assert_eq!(stored(&cluster, "remote1"), words("file-probed"));
-    let files = "grep -rahD skip MARK- /run/node /run/systole";
+    // The folder that all machines of the lab share is not the node's.
+    let files = "grep -rah --exclude-dir=lab MARK- /run/node";
     eventually("the node is briefed", || {
         marks(&cluster, "remote1", files).contains("alert")
     });
