@@ -269,7 +269,7 @@ fn a_remote_node_deletes_the_secrets_that_it_does_not_need() {
 }
 
 #[test]
-#[ignore = "soak: needs a build of the last release"]
+#[ignore = "slow: needs a build of 4e8fc1dc"]
 fn an_upgraded_remote_node_deletes_what_the_last_release_has_sent() {
     let test = "the clean-up after an upgrade";
     let Some(old) = std::env::var_os("SYSTOLE_OLD_BIN").map(PathBuf::from) else {
