@@ -145,7 +145,7 @@ kinds! {
     StopFailed = "stop-failed",
     /// Its agent cannot run there, or anywhere.
     HardError = "hard-error",
-    /// A failure bans it from the node until it is cleaned up.
+    /// A failure keeps it off the node until it is cleaned up, or for a pause.
     FailureBan = "failure-ban",
     /// It is configured to be stopped.
     TargetRole = "target-role",

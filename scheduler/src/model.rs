@@ -5,6 +5,7 @@ mod action;
 pub(crate) mod causes;
 pub mod graph;
 mod node_set;
+pub(crate) mod pauses;
 pub(crate) mod recall;
 pub(crate) mod replicas;
 mod reuse;
@@ -551,6 +552,8 @@ pub(crate) struct Cluster<'a> {
     pub(crate) compare_later: Vec<(RscIx, NodeIx, Element)>,
     /// Failed operations that still count: resource, node, history entry.
     pub(crate) failed_ops: Vec<(RscIx, NodeIx, Element)>,
+    /// Where starts and promotions are not yet tried again after a failure.
+    pub(crate) pauses: pauses::Pauses,
     /// Nodes sorted by name.
     pub(crate) node_order: Vec<NodeIx>,
     pub(crate) rsc_defaults: Arc<BTreeMap<String, String>>,

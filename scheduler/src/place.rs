@@ -4,6 +4,7 @@ pub(crate) mod assign;
 pub(crate) mod colocation;
 pub(crate) mod containers;
 pub(crate) mod instances;
+pub(crate) mod pauses;
 pub(crate) mod promotion;
 mod repeated_failures;
 pub(crate) mod utilization;

@@ -10,4 +10,5 @@ mod instance_limit;
 pub(crate) mod nodes;
 pub(crate) mod order_constraints;
 pub(crate) mod resources;
+pub(crate) mod retries;
 pub(crate) mod status;

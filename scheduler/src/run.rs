@@ -326,6 +326,7 @@ impl<'a> Cluster<'a> {
             dc: None,
             compare_later: Vec::new(),
             failed_ops: Vec::new(),
+            pauses: Default::default(),
             node_order: Vec::new(),
             rsc_defaults: Default::default(),
             stop_needed: Vec::new(),

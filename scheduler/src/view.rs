@@ -18,11 +18,11 @@ use cib::Element;
 use crate::{
     ledger::{actions::op_meta, params},
     model::{Cluster, Rsc, RscIx, Task, trace::Trace},
-    read::{constraints, failures},
+    read::{constraints, failures, retries},
     run::{self, Run, RunOptions, finish, read},
 };
 
-pub use crate::model::{NodeIndex, ResourceIndex, Role, Table};
+pub use crate::model::{NodeIndex, ResourceIndex, Role, Table, pauses::Pause};
 pub use crate::read::failures::Expiry;
 pub use reach::Reach;
 
@@ -684,6 +684,15 @@ impl<'a> Reading<'a> {
         let rsc = resource_or_instance(&self.0, resource)?;
         let node = *self.0.node_names.get(node)?;
         failures::expiry(&mut self.0, rsc, node)
+    }
+
+    /// Returns the pause before a primitive is started on a node again after a failure, or else the one before it is promoted there.
+    pub fn pause(&mut self, resource: &str, node: &str) -> Option<Pause> {
+        let c = &mut self.0;
+        let rsc = resource_or_instance(c, resource)?;
+        let node = *c.node_names.get(node)?;
+        let mut roles = [Role::Started, Role::Promoted].into_iter();
+        roles.find_map(|role| retries::pause(c, rsc, node, role))
     }
 
     /// Runs the scheduler and records what is requested.

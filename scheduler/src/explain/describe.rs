@@ -10,7 +10,9 @@ use crate::{
     model::{
         self, Cluster, Kind, NodeIx, RscIx,
         causes::{Amount, Cause, InstanceBan, Moved, total},
+        pauses::Pause,
     },
+    place::pauses,
     read::failures,
     value::{
         document, names,
@@ -176,6 +178,10 @@ fn named(c: &mut Cluster, rsc: RscIx, node: NodeIx, why: &str) -> Reason {
             Reason::new(Why::Stickiness, text).id(resource::RESOURCE_STICKINESS.name)
         }
         "__fail_limit__" => fail_count(c, rsc, node),
+        pauses::CAUSE => match pauses::of_start(c, rsc, node) {
+            Some(found) => pause(c, node, found),
+            None => Reason::new(Why::FailureBan, "it has failed there").about(node_name),
+        },
         _ if why == resource::MOVE_AFTER_FAILURES.name => {
             let text = format!("{why}: {} keeps failing on another node", base(c, rsc));
             Reason::new(Why::Other, text).id(why)
@@ -210,6 +216,19 @@ fn named(c: &mut Cluster, rsc: RscIx, node: NodeIx, why: &str) -> Reason {
         "removed" => Reason::new(Why::Removed, "its configuration was removed"),
         other => Reason::new(Why::Other, other),
     }
+}
+
+/// Explains why a node is not tried again yet.
+pub(super) fn pause(c: &Cluster, node: NodeIx, pause: Pause) -> Reason {
+    let node = &c.nodes[node].name;
+    let (operation, until) = (pause.operation, cib::dates::show(pause.until_s));
+    let text = match pause.is_strict {
+        true => {
+            format!("{operation} keeps failing on {node}, and is not tried there before {until}")
+        }
+        false => format!("{operation} failed on {node}, so other nodes come first until {until}"),
+    };
+    Reason::new(Why::FailureBan, text).about(node.clone())
 }
 
 fn fail_count(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> Reason {

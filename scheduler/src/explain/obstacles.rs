@@ -169,6 +169,11 @@ pub(crate) fn cannot(c: &Cluster, rsc: RscIx, task: Task) -> Option<Reason> {
 
 /// Explains why an action cannot run.
 fn unrunnable(c: &Cluster, rsc: RscIx, act: ActIx) -> Option<Reason> {
+    if let Some(node) = c.acts[act].node.filter(|_| c.acts[act].task == Task::Start)
+        && let Some(pause) = c.pauses.of_start(rsc, node)
+    {
+        return Some(describe::pause(c, node, pause));
+    }
     let cause = c.acts[act].reason.as_ref();
     if let Some(ActReason::Colocation(primary)) = cause {
         let other = c.rscs[*primary].id.as_str();

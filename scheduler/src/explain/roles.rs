@@ -7,7 +7,7 @@ use crate::{
         Contribution, NodeReasons, Reason, Why, describe, leader, obstacles, runs_on, show_score,
     },
     model::{Cluster, Kind, NodeIx, Role, RscIx, Task},
-    place::colocation,
+    place::{colocation, pauses},
     value::{
         options::NoQuorum,
         score::{self, INFINITY},
@@ -103,6 +103,10 @@ fn blockers(
     if c.state(instance, false) == Role::Promoted {
         out.extend(obstacles::cannot(c, part, Task::Promote));
         return out;
+    }
+    let node = colocation::location(c, instance);
+    if let Some((node, pause)) = node.zip(pauses::of_promotion(c, instance)) {
+        return vec![describe::pause(c, node, pause)];
     }
     let settings = &c.rscs[clone].clone;
     if settings.promoted_placed >= settings.promoted_max {

@@ -174,6 +174,9 @@ fn update_runnable(c: &mut Cluster, ix: ActIx, rsc: RscIx) {
         }
     } else if !dc && n.pending {
         c.acts[ix].runnable = false;
+    } else if c.acts[ix].task == Task::Start && c.pauses.of_start(rsc, node).is_some() {
+        c.acts[ix].runnable = false;
+        set_reason(c, ix, "a pause after failed starts", true);
     } else if c.acts[ix].needs == Requires::Nothing {
         // An action that requires nothing is always re-evaluated; a reason set earlier no longer applies.
         c.acts[ix].reason = None;

@@ -13,7 +13,7 @@ use crate::{
         self, Cluster, Discover, Heard, Kind, NodeIx, Role, RscIx, Table, Task, causes,
         trace::{Fact, TraceLine},
     },
-    place::{colocation, containers, instances, repeated_failures, utilization},
+    place::{colocation, containers, instances, pauses, repeated_failures, utilization},
     read::{failures, histories},
     value::{
         merge_sort, names,
@@ -274,6 +274,7 @@ fn apply_failures(c: &mut Cluster, rsc: RscIx, node: NodeIx) {
         if let Some((banned, _)) = failures::threshold_reached(c, rsc, node) {
             add_node_score(c, banned, Some(node), -INFINITY, "__fail_limit__");
         }
+        pauses::note(c, rsc, node);
         return;
     }
     for at in 0..c.rscs[rsc].children.len() {
@@ -425,6 +426,7 @@ fn primitive(
 
 fn best_node(c: &mut Cluster, rsc: RscIx, prefer: Option<NodeIx>, stop_if_fail: bool) -> bool {
     let roomiest = utilization::ban_full(c, rsc);
+    pauses::avoid(c, rsc);
     let prefer = prefer.or(roomiest);
     let first = first_node(c, rsc);
     let mut chosen = arrival(c, rsc);

@@ -12,7 +12,7 @@ use crate::{
     place::{
         assign,
         colocation::{self, Select},
-        instances,
+        instances, pauses,
     },
     value::{
         names::base_name,
@@ -190,8 +190,10 @@ pub(crate) fn set_roles(c: &mut Cluster, clone: RscIx) {
             c.rscs[instance].sort_index = INFINITY;
         }
     }
-    let order = sort(c, clone);
+    let mut order = sort(c, clone);
     c.rscs[clone].children = order.clone();
+    // An instance that has a pause comes last, whatever its score.
+    order.sort_by_key(|instance| pauses::of_promotion(c, *instance).is_some());
     choose(c, clone, &order);
     // The instances get their roles from the clone, and their priority, too.
     for instance in order {
@@ -334,7 +336,8 @@ fn choose(c: &mut Cluster, clone: RscIx, order: &[RscIx]) {
         show(c, instance);
         let wanted = c.rscs[instance].sort_index >= 0 && (promoted < max || !c.rscs[clone].managed);
         let chosen = promotable_on(c, clone, instance).filter(|_| wanted);
-        let held_back = frozen && c.state(instance, true) < Role::Promoted;
+        let held_back = frozen && c.state(instance, true) < Role::Promoted
+            || pauses::of_promotion(c, instance).is_some_and(|pause| pause.is_strict);
         match chosen.filter(|_| !held_back) {
             Some(node) => {
                 if let Some(entry) = c.rscs[clone].allowed.get_mut(node) {

@@ -108,17 +108,37 @@ fn counts_until_s(c: &mut Cluster, rsc: RscIx, node: NodeIx, found: FailCount) -
 }
 
 fn total(c: &Cluster, rsc: RscIx, node: NodeIx) -> FailCount {
-    let unique = c.has_own_name(rsc);
-    let name = match unique {
-        true => c.rscs[rsc].id.clone(),
-        false => base_name(&c.rscs[rsc].id).to_owned(),
-    };
+    sum(c, rsc, node, "")
+}
+
+/// Returns the failures of one operation of a resource on a node, however old they are.
+pub(crate) fn of_operation(
+    c: &Cluster,
+    rsc: RscIx,
+    node: NodeIx,
+    operation: &str,
+    interval_ms: u32,
+) -> FailCount {
+    sum(c, rsc, node, &format!("#{operation}_{interval_ms}"))
+}
+
+/// Returns the name under which a node records the failures of a resource.
+pub(crate) fn name<'c>(c: &'c Cluster, rsc: RscIx) -> &'c str {
+    match c.has_own_name(rsc) {
+        true => &c.rscs[rsc].id,
+        false => base_name(&c.rscs[rsc].id),
+    }
+}
+
+/// Adds up the attributes of a resource whose names have this ending.
+fn sum(c: &Cluster, rsc: RscIx, node: NodeIx, ending: &str) -> FailCount {
+    let (unique, name) = (c.has_own_name(rsc), name(c, rsc));
     let mut out = FailCount::default();
     for (key, value) in c.nodes[node].attrs.range("fail-count-".to_owned()..) {
         let Some(rest) = key.strip_prefix("fail-count-") else {
             break;
         };
-        if matches(rest, &name, unique) {
+        if matches(rest, name, unique) && rest.ends_with(ending) {
             out.count = score::add(out.count, value::score(value).unwrap_or(0));
         }
     }
@@ -126,7 +146,7 @@ fn total(c: &Cluster, rsc: RscIx, node: NodeIx) -> FailCount {
         let Some(rest) = key.strip_prefix("last-failure-") else {
             break;
         };
-        if matches(rest, &name, unique) {
+        if matches(rest, name, unique) && rest.ends_with(ending) {
             out.last_s = out.last_s.max(value::integer(value).unwrap_or(0));
         }
     }
@@ -334,7 +354,7 @@ pub(crate) fn has_failures(c: &Cluster, node: NodeIx) -> bool {
 }
 
 /// Whether a fail count is about to be cleared, and so no longer counts.
-fn will_be_wiped(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
+pub(crate) fn will_be_wiped(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
     let mut actions = c.rscs[rsc].actions.iter().map(|ix| &c.acts[*ix]);
     actions.any(|a| a.task == Task::ClearFailCount && a.node == Some(node))
 }

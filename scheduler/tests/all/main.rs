@@ -21,6 +21,7 @@ mod purged;
 mod reach;
 mod recorded;
 mod recoveries;
+mod retries;
 mod small;
 mod spellings;
 mod stated_defaults;

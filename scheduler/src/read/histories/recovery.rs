@@ -48,7 +48,8 @@ impl Recovery {
     }
 }
 
-fn is_ours(history: &Element) -> bool {
+/// Whether one of our coordinators has ordered an operation in this history.
+pub(crate) fn is_ours(history: &Element) -> bool {
     history.children().any(histories::is_ours)
 }
 
