@@ -1,11 +1,11 @@
-//! Says when a resource is tried again on the nodes from which its failures bar it. The scheduler knows the times.
+//! Says when a resource is tried again on the nodes from which its failures bar it, or on which it has a pause. The scheduler knows the times.
 
 use crate::view::in_service;
 use cib::{Element, value::INFINITY};
 use scheduler::{
     Reading,
     history::{NO_CARRIER, is_last_failure},
-    view::{Expiry, Failure, Resource, ResourceIndex, View},
+    view::{Expiry, Failure, Pause, Resource, ResourceIndex, Role, View},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,7 +15,7 @@ use std::{
 /// The exit codes that bar a resource whatever its fail count: from invalid parameters to "not configured".
 const HARD_ERRORS: RangeInclusive<i64> = 2..=6;
 
-/// Answers for the resources of one document, which it reads only if one of them is barred.
+/// Answers for the resources of one document, which it reads only if one of them is barred or may have a pause.
 pub(crate) struct NextStarts<'d> {
     document: &'d Element,
     view: &'d View,
@@ -38,9 +38,16 @@ impl<'d> NextStarts<'d> {
         let (view, parts) = (self.view, self.view.primitives(resource));
         let own = view.failures.iter().filter(|f| parts.contains(&f.resource));
         let mut barred: BTreeMap<(Expiry, &str), BTreeSet<&str>> = BTreeMap::new();
-        let mut unplugged = BTreeSet::new();
-        for failure in own.filter(|failure| is_the_obstacle(view, failure)) {
+        let (mut unplugged, mut paused) = (BTreeSet::new(), BTreeSet::new());
+        for failure in own.filter(|failure| would_be_tried(view, failure)) {
             let (part, node) = (&view.resources[failure.resource], &view.nodes[failure.node]);
+            if !bars(view, failure) {
+                let may_pause = failure.task == "start" || part.in_promotable;
+                let pause = may_pause.then(|| self.reading().pause(&part.id, &node.name));
+                let pause = pause.flatten();
+                paused.extend(pause.map(|it| (it.until_s, of_pause(&part.name, &node.name, it))));
+                continue;
+            }
             if let Some(interfaces) = without_carrier(self.document, &part.name, &node.name) {
                 let (name, node, interfaces) =
                     (&part.name, &node.name, interfaces.replace(' ', " or "));
@@ -49,9 +56,7 @@ impl<'d> NextStarts<'d> {
                 ));
                 continue;
             }
-            let read = || Reading::of(self.document, self.now_s);
-            let reading = self.reading.get_or_insert_with(read);
-            if let Some(expiry) = reading.expiry(&part.id, &node.name) {
+            if let Some(expiry) = self.reading().expiry(&part.id, &node.name) {
                 let nodes = barred.entry((expiry, &part.name)).or_default();
                 nodes.insert(&node.name);
             }
@@ -60,8 +65,28 @@ impl<'d> NextStarts<'d> {
             let nodes = Vec::from_iter(nodes).join(", ");
             sentence(name, &nodes, expiry, runs_elsewhere(view, name))
         });
-        unplugged.into_iter().chain(sentences).collect()
+        let paused = paused.into_iter().map(|(_, sentence)| sentence);
+        let soon = unplugged.into_iter().chain(paused);
+        soon.chain(sentences).collect()
     }
+
+    fn reading(&mut self) -> &mut Reading<'d> {
+        let read = || Reading::of(self.document, self.now_s);
+        self.reading.get_or_insert_with(read)
+    }
+}
+
+fn of_pause(name: &str, node: &str, pause: Pause) -> String {
+    let done = match pause.role {
+        Role::Promoted => "promoted",
+        _ => "started",
+    };
+    let unless = match pause.is_strict {
+        true => "",
+        false => ", unless no other node can take it",
+    };
+    let until = scheduler::show_moment(pause.until_s);
+    format!("{name} will not be {done} on {node} again before {until}{unless}.")
 }
 
 /// The interfaces that had no carrier when a resource last failed on a node.
@@ -101,8 +126,8 @@ fn runs_elsewhere(view: &View, name: &str) -> bool {
     })
 }
 
-/// Whether the failure keeps its resource off the node, and the cluster would otherwise be free to start it there.
-fn is_the_obstacle(view: &View, failure: &Failure) -> bool {
+/// Whether the cluster would be free to start the resource on the node if it had not failed there.
+fn would_be_tried(view: &View, failure: &Failure) -> bool {
     let (part, node) = (&view.resources[failure.resource], &view.nodes[failure.node]);
     let top = view.top_of(failure.resource);
     let is_banned = view.bans.iter().any(|ban| {
@@ -110,7 +135,7 @@ fn is_the_obstacle(view: &View, failure: &Failure) -> bool {
         is_here && ban.score <= -INFINITY && !ban.promoted_only
     });
     let is_open = !is_banned && !node.standby && !node.maintenance && !node.unclean;
-    is_open && is_wanted(view, part) && bars(view, failure)
+    is_open && is_wanted(view, part)
 }
 
 fn is_wanted(view: &View, part: &Resource) -> bool {

@@ -136,6 +136,38 @@ fn no_start_is_promised_that_will_not_come() {
     }
 }
 
+/// A node on which an operation has failed so often, and whose recovery has ended with another.
+fn recovered(failed: &str, count: u32, last: &str) -> Node {
+    Node::default()
+        .did("last_failure", failed, 1, FAILED_S)
+        .did("last", last, 0, FAILED_S)
+        .with(&format!("fail-count-it#{failed}_0"), &count.to_string())
+        .with(
+            &format!("last-failure-it#{failed}_0"),
+            &FAILED_S.to_string(),
+        )
+}
+
+#[test]
+fn a_pause_is_told_with_its_end() {
+    let failed = |count| recovered("promote", count, "start").with("master-it", "20");
+    let primary = Node::default().did("last", "promote", 0, FAILED_S);
+    let place = db("", "", [failed(1), primary.with("master-it", "10")]);
+    let words = "it will not be promoted on alpha again before 2100-01-01 00:05:00Z, unless no other node can take it.";
+    both_say(&place, "db", words);
+    let words = "promote failed on alpha, so other nodes come first until 2100-01-01 00:05:00Z";
+    place.expect("explain db --promoted --search-time 0", 0, words);
+
+    let place = db("", "", [failed(3), Node::runs()]);
+    let words =
+        "promote keeps failing on alpha, and is not tried there before 2100-01-01 00:00:05Z";
+    both_say(&place, "db --promoted", words);
+
+    let place = web("", [4, 4].map(|count| recovered("start", count, "stop")));
+    let words = "it will not be started on alpha again before 2100-01-01 00:00:10Z.";
+    both_say(&place, "it", words);
+}
+
 #[test]
 fn a_missing_primary_has_its_reason() {
     let scored = || [Node::scored(), Node::scored()];
