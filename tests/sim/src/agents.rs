@@ -73,6 +73,10 @@ impl World<'_> {
             Some(took_ms) => (End::Well, took_ms),
             None => self.fate(&action),
         };
+        let end = match self.meets_broken_agent(node, &action) {
+            true => End::Failing,
+            false => end,
+        };
         self.tell_call(node, &action, None);
         if self.is_alone(&action.resource) {
             self.begins(node, &action);

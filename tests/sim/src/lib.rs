@@ -7,6 +7,7 @@
 pub mod actual_events;
 mod admin;
 mod agents;
+mod broken_agent;
 mod certificates;
 mod character;
 pub mod checkers;
@@ -41,6 +42,7 @@ mod watchdog;
 mod wires;
 mod world;
 
+pub use broken_agent::run_with_broken_agent;
 pub use character::{Course, Twist, Wish};
 pub use omissions::omit;
 pub use run::{Manner, Outcome, run};

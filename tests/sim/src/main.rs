@@ -43,6 +43,7 @@ sim: clusters of crmd's core under seeded faults
   --twist NAME             what is special about it: see Twist in tests/sim/src/character.rs (default: from the seed)
   --last-man-standing BOOL the value of that option (default: from the seed; true for scripts)
   --remotes                add one to three remote nodes and up to two guests to one to five members
+  --broken-agent           instead of faults, an agent always fails one action on one node
   --hours N                simulated hours of each run (default: a minute or two)
   --jobs N                 number of threads (default: one per core)
   --trace                  print everything that happens (one seed)
@@ -66,6 +67,7 @@ struct Options {
     seed: u64,
     runs: u64,
     wish: Wish,
+    has_broken_agent: bool,
     jobs: usize,
     trace: bool,
     tail: usize,
@@ -101,7 +103,10 @@ impl Options {
             );
             (decision, causes)
         };
-        sim::run(seed, &schedule, &manner)
+        match self.has_broken_agent {
+            true => sim::run_with_broken_agent(seed, &schedule, &manner),
+            false => sim::run(seed, &schedule, &manner),
+        }
     }
 }
 
@@ -153,6 +158,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
         seed: 1,
         runs: 1,
         wish: Wish::default(),
+        has_broken_agent: false,
         jobs: thread::available_parallelism().map_or(1, usize::from),
         trace: false,
         tail: 40,
@@ -187,6 +193,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
             }
             "--shorten" => options.shortens = true,
             "--remotes" => options.wish.remotes = true,
+            "--broken-agent" => options.has_broken_agent = true,
             "--witness" => options.witness = true,
             "--majority" => options.wish.last_man_standing = Some(false),
             "--last-man-standing" => {
@@ -204,6 +211,11 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String>
             "--break" => options.broken = Some(named(Breakage::ALL, &value()?)?),
             _ => return Err(format!("{argument}: unknown option")),
         }
+    }
+    let wish = options.wish;
+    let has_course = wish.course.is_some() || wish.twist.is_some() || wish.hours.is_some();
+    if options.has_broken_agent && (has_course || wish.remotes) {
+        return Err("--broken-agent: not with --course, --twist, --hours or --remotes".to_owned());
     }
     match options
         .wish
@@ -467,6 +479,9 @@ fn report(options: &Options, outcome: &Outcome) {
         last_man_standing.map(|is| format!(" --last-man-standing {is}")),
         twist.map(|t| format!(" --twist {t:?}")),
         remotes.then(|| " --remotes".to_owned()),
+        options
+            .has_broken_agent
+            .then(|| " --broken-agent".to_owned()),
     ];
     let wished: String = wished.into_iter().flatten().collect();
     println!(

@@ -19,7 +19,7 @@ use std::{
 };
 
 /// How long the cluster must stay idle at the end.
-const QUIET_MS: u64 = 15_000;
+pub(crate) const QUIET_MS: u64 = 15_000;
 
 /// Time before the end of the faults from which nobody changes resources any more. Earlier requests are then done or have timed
 /// out when the administrator makes the repairs.
@@ -65,6 +65,16 @@ pub struct Manner {
 
 /// Runs the universe of a seed.
 pub fn run(seed: u64, schedule: Schedule<'_>, manner: &Manner) -> Outcome {
+    run_world(seed, schedule, manner, |world| world.live())
+}
+
+/// Creates the world of a seed and runs it. `live` returns how long the cluster took to come to rest.
+pub(crate) fn run_world(
+    seed: u64,
+    schedule: Schedule<'_>,
+    manner: &Manner,
+    live: impl FnOnce(&mut World<'_>) -> u64,
+) -> Outcome {
     let mut rng = Rng::new(seed);
     let universe = Universe::new(seed, &manner.wish, &mut rng);
     let (nodes, course, twist) = (universe.nodes, universe.course, universe.twist);
@@ -77,7 +87,7 @@ pub fn run(seed: u64, schedule: Schedule<'_>, manner: &Manner) -> Outcome {
     if let Some(names) = manner.broken.and_then(checkers::watching) {
         world.watch_only(&names);
     }
-    let converged_ms = world.live();
+    let converged_ms = live(&mut world);
     let statistics = Statistics {
         simulated_ms: world.now,
         converged_ms,

@@ -3,6 +3,7 @@
 use crate::{
     actual_events::ActualEvent,
     admin::Step,
+    broken_agent::BrokenAgent,
     character::{Twist, Universe, node_name},
     checkers::{self, Checker, Violation},
     clients::Asked,
@@ -307,6 +308,8 @@ pub(crate) struct World<'a> {
     pub(crate) clock_was_set: bool,
     /// Who coordinates the slow site.
     pub(crate) office: Office,
+    /// An action that always fails on one node.
+    pub(crate) broken_agent: Option<BrokenAgent>,
     pub(crate) schedule: Schedule<'a>,
     pub(crate) trace: Trace,
     pub(crate) statistics: Statistics,
@@ -358,6 +361,7 @@ impl<'a> World<'a> {
             healed: true,
             clock_was_set: false,
             office: Office::default(),
+            broken_agent: None,
             schedule,
             trace,
             statistics: Statistics::default(),
