@@ -71,7 +71,7 @@ pub(crate) fn compare(peer: &[Played], ours: &[Played]) -> Vec<Difference> {
             here.add(
                 Part::Fencing,
                 "fenced",
-                "",
+                &peer.line,
                 &peer.fenced.join(" "),
                 &ours.fenced.join(" "),
             );

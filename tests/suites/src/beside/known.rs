@@ -56,8 +56,100 @@ const RELOADED: &str = "after a reload an instance stays promoted; Pacemaker con
 const UNWATCHED: &str = "an instance that was demoted after a failure and promoted again is monitored by Pacemaker only from \
     the next decision on";
 
+/// Seen only with the resource `turn`.
+const NUMBERED: &str = "an ordered clone stops from its highest instance down, and running anonymous instances are numbered in the \
+    order of the nodes' statuses, which in Pacemaker is the order in which they happened to be written";
+
+/// Seen only with the resources `r1` to `r8`.
+const SLOTS: &str = "a node that is at its limit of operations finishes its probes before it starts anything; Pacemaker mixes them";
+
+const ALREADY_OFF: &str =
+    "a node that its verified device reports as off is not switched off again, only on";
+
+const REJOINS: &str =
+    "after its boot, a node takes several seconds to rejoin Corosync and Pacemaker";
+
+/// Seen only with the resource `locked`.
+const LOCK_LIMIT: &str = "a resource waits for its node until shutdown-lock-limit has passed; with a limit, 2.1.5 starts it elsewhere at once";
+
+/// Seen only with the resource `sent`.
+const UNLOCKED: &str = "a resource that has waited for its node is started there with its monitor, and moves at the next decision; \
+    Pacemaker decides again before the monitor";
+
 /// All intended differences.
 pub(crate) const ALL: &[Known] = &[
+    known(
+        Part::Order,
+        "turn stop on * for turn stop on *",
+        "*",
+        "*",
+        "*",
+        NUMBERED,
+    ),
+    known(
+        Part::Order,
+        "r* probe on alpha for r* start on alpha",
+        "*",
+        "waits",
+        "does not wait",
+        SLOTS,
+    ),
+    known(
+        Part::Order,
+        "r* start on alpha for r* probe on *",
+        "*",
+        "does not wait",
+        "waits",
+        SLOTS,
+    ),
+    known(
+        Part::Fencing,
+        "fenced",
+        "off beta",
+        "beta",
+        NONE,
+        ALREADY_OFF,
+    ),
+    known(
+        Part::Delay,
+        "web *",
+        "off beta",
+        "after * s",
+        "after 0 s",
+        REJOINS,
+    ),
+    known(
+        Part::Calls,
+        "locked on alpha",
+        "stop beta",
+        "start, monitor 1000",
+        NONE,
+        LOCK_LIMIT,
+    ),
+    known(
+        Part::Calls,
+        "locked on alpha",
+        "pause 16",
+        NONE,
+        "start, monitor 1000",
+        LOCK_LIMIT,
+    ),
+    known(
+        Part::Status,
+        "crm_mon",
+        "stop beta",
+        "* locked*Started alpha",
+        "* locked*Stopped beta (LOCKED)",
+        LOCK_LIMIT,
+    ),
+    known(
+        Part::Calls,
+        "sent on beta",
+        "start beta",
+        "probe (7), start, stop",
+        "probe (7), start, monitor 1000, stop",
+        UNLOCKED,
+    ),
     known(
         Part::Environment,
         "OCF_RESKEY_token",
