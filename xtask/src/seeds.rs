@@ -12,8 +12,9 @@ const OUTAGES: &str =
     "shutdown,stop,crash,boot,cut,heal,standby,online,maintain,resume,change,revoke,confirm,lift";
 
 /// Series that begin with seed 1, so that the verdict on a commit can be repeated.
-const FIXED: [(&str, &str); 5] = [
+const FIXED: [(&str, &str); 6] = [
     ("sim", "--runs 200"),
+    ("sim", "--runs 16 --broken-agent"),
     ("sim", "--runs 16 --twist SlowOperations"),
     ("sim-shell", "--runs 4"),
     ("sim-shell", "--runs 2 --twice"),
@@ -21,8 +22,9 @@ const FIXED: [(&str, &str); 5] = [
 ];
 
 /// Series of `--full`, which begin with a new seed each time.
-const NEW: [(&str, &str); 4] = [
+const NEW: [(&str, &str); 5] = [
     ("sim", "--runs 200"),
+    ("sim", "--runs 40 --broken-agent"),
     ("sim", "--runs 100 --twist Administrator"),
     ("sim", "--runs 100 --remotes"),
     ("sim-shell", "--runs 4"),

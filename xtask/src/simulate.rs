@@ -29,6 +29,9 @@ pub struct SimArgs {
     /// Add remote nodes and guests to each cluster.
     #[arg(long, conflicts_with_all = ["enumerate", "sample", "mutations"])]
     pub remotes: bool,
+    /// Play an agent that always fails one action on one node instead, and expect that the cluster comes to rest.
+    #[arg(long, conflicts_with_all = ["enumerate", "sample", "mutations", "remotes"])]
+    pub broken_agent: bool,
     /// The value of that cluster option [default: from the seed; both for scripts].
     #[arg(long, value_name = "BOOL")]
     pub last_man_standing: Option<bool>,
@@ -109,6 +112,7 @@ pub fn sim(args: &SimArgs, mut tally: Tally) -> Tally {
         }
     }
     command.args(args.remotes.then_some("--remotes"));
+    command.args(args.broken_agent.then_some("--broken-agent"));
     let outcome = run::run(&mut command, Show::Everything, 4 * BUILD);
     tally.check("simulated clusters pass every check", outcome.ok);
     tally
