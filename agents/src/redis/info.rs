@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The `slave_repl_offset` of a replica that cannot ask for a partial synchronization.
+const NO_OFFSET: u64 = 1;
+
 /// What a server says about its replication.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Info {
@@ -16,6 +19,9 @@ pub(crate) struct Info {
     pub(crate) is_syncing: bool,
     pub(crate) is_loading: bool,
     pub(crate) has_keys: bool,
+    /// A replica has no keys, and no offset from which it could continue. It has never had data, or has dropped it for a full
+    /// synchronization. In that case `position` still describes the dropped data.
+    pub(crate) is_blank: bool,
     /// It appends every write to a file, and the last attempt has succeeded.
     pub(crate) is_logging: bool,
     pub(crate) position: Position,
@@ -83,6 +89,10 @@ impl Info {
         // Without a link so far, it is -1. Before version 6.2, it is the time since the epoch then.
         let unlinked_s = number("master_link_down_since_seconds");
         let age_s = number("uptime_in_seconds").unwrap_or(0) + 1;
+        let has_keys = pairs().any(|(name, it)| name.starts_with("db") && it.starts_with("keys="));
+        let offset = number("master_repl_offset").unwrap_or(0);
+        // This alone proves no loss: before version 7, a replica forgets the offset long before it drops its keys.
+        let has_no_offset = number("slave_repl_offset") == Some(NO_OFFSET) && offset != NO_OFFSET;
         Some(Self {
             is_primary: field("role")? == "master",
             upstream: field("master_host").map(str::to_owned).zip(port),
@@ -90,13 +100,14 @@ impl Info {
             is_syncing: field("master_sync_in_progress") == Some("1"),
             unlinked_s: unlinked_s.filter(|s| *s <= age_s),
             is_loading: field("loading") == Some("1"),
-            has_keys: pairs().any(|(name, it)| name.starts_with("db") && it.starts_with("keys=")),
+            has_keys,
+            is_blank: has_no_offset && !has_keys,
             is_logging: field("aof_enabled") == Some("1")
                 && field("aof_last_write_status") == Some("ok"),
             position: Position {
                 history: field("master_replid").unwrap_or_default().to_owned(),
                 parent: field("master_replid2").map(str::to_owned).zip(end),
-                offset: number("master_repl_offset").unwrap_or(0),
+                offset,
             },
             run_id: field("run_id").unwrap_or_default().to_owned(),
             pid: field("process_id").and_then(|pid| pid.parse().ok()),
@@ -162,6 +173,19 @@ mod tests {
             Info::read(&text).unwrap().unlinked_s
         };
         assert_eq!([3, -1, 1_800_000_000].map(unlinked), [Some(3), None, None]);
+    }
+
+    #[test]
+    fn a_replica_is_blank_only_without_keys_and_without_an_offset() {
+        let is_blank = |own_offset: u64, keyspace: &str| {
+            let text = format!(
+                "role:slave\r\nslave_repl_offset:{own_offset}\r\nmaster_repl_offset:64\r\n{keyspace}"
+            );
+            Info::read(&text).unwrap().is_blank
+        };
+        assert!(is_blank(1, ""));
+        assert!(!is_blank(64, ""), "its primary has deleted all keys");
+        assert!(!is_blank(1, "db0:keys=2,expires=0"), "it has kept its keys");
     }
 
     #[test]

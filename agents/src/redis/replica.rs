@@ -68,6 +68,7 @@ impl Instance<'_> {
                 info = self.client.info(in_seconds(1))?;
                 continue;
             }
+            self.state.has_had_keys |= info.has_keys;
             let mut record = self.record()?;
             let Some(hints) = self.hints_of_primary(&record, occasion)? else {
                 if may_act && !info.is_linked && !info.aims_at(&(NOWHERE[0].to_owned(), 0)) {
@@ -214,10 +215,15 @@ impl Instance<'_> {
             || self.state.served.as_ref() == Some(&info.run_id)
     }
 
+    /// Whether this process has dropped its data for a full synchronization that has not ended.
+    fn is_emptied(&self, info: &Info) -> bool {
+        info.is_blank && (self.is_live(info) || self.state.has_had_keys || info.position.offset > 0)
+    }
+
     /// How much the copy has, if that is known. What a server has loaded from its log is not described by its offset.
     pub(super) fn position(&self, info: &Info) -> Option<Position> {
         match self.settings.is_logged() && !self.state.is_from_snapshot && !self.is_live(info) {
-            _ if info.is_loading || self.state.has_yielded => None,
+            _ if info.is_loading || self.state.has_yielded || self.is_emptied(info) => None,
             true => self.note()?.end,
             false => Some(info.position.clone()),
         }
@@ -289,6 +295,7 @@ impl Instance<'_> {
             is_saved: self.settings.is_saved(),
             is_logged: self.settings.is_logged(),
             has_keys: info.has_keys,
+            is_emptied: self.is_emptied(info),
             written_ms: self.state.written_ms,
             is_remote: self.is_on_remote_node()?,
         };

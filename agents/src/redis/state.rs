@@ -16,6 +16,8 @@ pub(super) struct State {
     pub(super) served: Option<String>,
     /// The run id of a server that has followed the record's primary.
     pub(super) followed: Option<String>,
+    /// The server has had keys as a replica.
+    pub(super) has_had_keys: bool,
     /// The server is to have a log, but has only had a snapshot to load.
     pub(super) is_from_snapshot: bool,
     /// Since when writes have got no answer from a primary that answers otherwise.

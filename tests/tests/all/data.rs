@@ -114,6 +114,18 @@ impl Redis {
     }
 
     fn on(cluster: Cluster, settings: &str, options: &str) -> Self {
+        let redis = Self::added(cluster, settings, options);
+        redis.wait_for_replicas(2);
+        redis
+    }
+
+    fn added(cluster: Cluster, settings: &str, options: &str) -> Self {
+        let server = Self::install(&cluster, settings);
+        Self(Site::add(cluster, &format!("{server} {options}")))
+    }
+
+    /// Gives every node the server, and returns the options of `service add` for it.
+    fn install(cluster: &Cluster, settings: &str) -> String {
         let settings = format!(
             "bind 0.0.0.0\nprotected-mode no\ndir /run/node/redis\nrepl-diskless-sync-delay 0\n{settings}\n"
         );
@@ -122,10 +134,7 @@ impl Redis {
         for node in NODES {
             cluster.on(node, "install -d -o redis -g redis /run/node/redis");
         }
-        let server = format!("--template redis --config {config} -p bin=/run/lab/redis-server");
-        let redis = Self(Site::add(cluster, &format!("{server} {options}")));
-        redis.wait_for_replicas(2);
-        redis
+        format!("--template redis --config {config} -p bin=/run/lab/redis-server")
     }
 
     fn ask(&self, command: &str) -> String {

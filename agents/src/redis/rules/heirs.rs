@@ -29,6 +29,8 @@ pub(crate) struct Copy {
     pub(crate) is_saved: bool,
     pub(crate) is_logged: bool,
     pub(crate) has_keys: bool,
+    /// It has dropped its data for a full synchronization that was interrupted. It then has no position.
+    pub(crate) is_emptied: bool,
     /// When its data files were last written before its start, in milliseconds since the epoch.
     pub(crate) written_ms: u64,
     pub(crate) is_remote: bool,
@@ -186,12 +188,16 @@ impl Scene {
             if self.waits_for_last && !record.primary.is_empty() {
                 return Err(Obstacle::LastPrimaryIsAway);
             }
-            let present = self.those(|node, _| self.is_recorded(node));
+            // A snapshot without keys or a position is what an emptied replica saves.
+            let is_hollow = |node: &str, copy: &Copy| {
+                copy.is_emptied || copy.is_saved && !holders.is_empty() && !self.is_credible(node)
+            };
+            let present = self.those(|node, it| self.is_recorded(node) && !is_hollow(node, it));
             let filled = &present & &holders;
             return Ok(if filled.is_empty() { present } else { filled });
         };
-        let is_true = last.has_keys || last.is_logged || self.position(&record.primary).is_some();
-        if last.is_remembered && is_true || is_new && (last.has_keys || holders.is_empty()) {
+        let is_true = last.is_remembered && self.is_credible(&record.primary);
+        if is_true || is_new && (last.has_keys || holders.is_empty()) {
             return Ok(alone);
         }
         let mut absent = record
@@ -212,6 +218,13 @@ impl Scene {
         }
         let best = self.last_written(&kept).or(self.last_written(&holders));
         Ok(best.map_or(alone, |node| Nodes::from([node])))
+    }
+
+    /// Whether a copy has keys, or has a log or a position which shows that it rightly has none.
+    fn is_credible(&self, node: &str) -> bool {
+        self.copies.get(node).is_some_and(|it| {
+            !it.is_emptied && (it.has_keys || it.is_logged || self.position(node).is_some())
+        })
     }
 
     fn last_written(&self, nodes: &Nodes) -> Option<String> {

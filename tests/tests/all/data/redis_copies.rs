@@ -151,3 +151,41 @@ fn a_replica_takes_over_after_an_orderly_stop_or_if_the_primary_has_lost_its_dis
     redis.wait_for_replicas(2);
     assert_eq!(redis.count(), 200);
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_replica_that_an_interrupted_copy_has_emptied_does_not_empty_the_primary() {
+    let settings = "repl-diskless-load on-empty-db\nreplica-read-only no\nrepl-backlog-size 16kb\nrdbcompression no";
+    let options = "--meta clone-max=2 --meta failure-timeout=5s";
+    let Some(cluster) = super::Site::empty("Redis with an emptied replica", NEEDED_BY_REDIS) else {
+        return;
+    };
+    let redis = Redis::added(cluster, settings, options);
+    redis.wait_for_replicas(1);
+    let (site, first) = (&redis.0, redis.0.primary());
+    let is_replica = |node: &&str| *node != first && redis.runs_on(node);
+    let replica = NODES.into_iter().find(is_replica).unwrap();
+    redis.write(1..=100, 1);
+    assert_eq!(redis.ask("save"), "OK");
+    redis.write(101..=101, 1);
+
+    // The replica misses more than the backlog holds, and the copy that it then needs is slow.
+    for command in [
+        "acl setuser default -psync -sync",
+        "client kill type replica",
+        r#"eval "for i = 1, 5000 do redis.call('set', i, string.rep('x', 1000)) end" 0"#,
+        "config set rdb-key-save-delay 20000",
+    ] {
+        site.cluster.on(first, &format!("redis-cli {command}"));
+    }
+    // Newer servers can drop their keys before they load from a socket. Debian's does that only if it has none.
+    site.cluster.on(replica, "redis-cli flushall");
+    redis.ask("acl setuser default +psync +sync");
+    WAIT.until("the replica loads the copy", || {
+        let info = site.cluster.on(replica, "redis-cli info persistence");
+        info.contains("\nloading:1")
+    });
+    let kill = "pid=$(cat /run/redis/redis-server.pid); kill -9 $pid $(pgrep -P $pid)";
+    site.cluster.on(first, kill);
+    assert_eq!((redis.count(), site.primary()), (100, first));
+}

@@ -114,6 +114,36 @@ fn an_emptied_primary_is_not_promoted_over_a_copy_with_data() {
 }
 
 #[test]
+fn a_replica_that_an_interrupted_copy_has_emptied_is_not_promoted() {
+    let emptied = Copy {
+        is_live: true,
+        is_emptied: true,
+        has_keys: false,
+        ..logged()
+    };
+    assert_eq!(
+        heirs(&[("a", saved(10)), ("b", emptied.clone())]),
+        Ok(nodes("a"))
+    );
+    let eagerly = |copies: &[_]| {
+        let mut scene = scene(copies);
+        scene.waits_for_last = false;
+        scene.heirs()
+    };
+    assert_eq!(eagerly(&[("b", emptied)]), Err(LastPrimaryIsAway));
+    let restarted = Copy {
+        is_remembered: true,
+        is_saved: true,
+        ..Copy::default()
+    };
+    assert_eq!(
+        eagerly(&[("b", restarted), ("c", live(9))]),
+        Err(LastPrimaryIsAway)
+    );
+    assert_eq!(eagerly(&[("b", Copy::default())]), Ok(nodes("b")));
+}
+
+#[test]
 fn a_cache_without_any_data_goes_on() {
     assert_eq!(heirs(&[("a", Copy::default())]), Ok(nodes("a")));
     let mut scene = scene(&[("a", wiped()), ("b", wiped())]);
