@@ -8,10 +8,12 @@
 
 pub(crate) mod client;
 mod config;
+mod includes;
 pub(crate) mod info;
 mod instance;
 mod ledger;
 mod neighbours;
+mod persistence;
 mod primary;
 mod replica;
 mod rules;
@@ -20,7 +22,7 @@ pub(crate) mod settings;
 mod silence;
 mod state;
 
-pub use self::config::directives;
+pub use self::{config::directives, persistence::Persistence};
 use crate::call::{Call, Failure};
 use instance::Instance;
 use ocf_runner::OcfCode;

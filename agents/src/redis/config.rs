@@ -8,11 +8,15 @@ use std::{
 };
 
 /// `include` lines are followed this deep, since they may form a loop.
-const MOST_INCLUDES: usize = 4;
+const MOST_INCLUDES: usize = 16;
 
-/// The directives of a file and of those that it includes, in order. Each is a name and its arguments.
+/// The directives of a file and of those that it includes, as far as they can be read.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Config(Vec<Vec<String>>);
+pub(super) struct Config {
+    /// The directives in order. Each is a name and its arguments.
+    lines: Vec<Vec<String>>,
+    gap: Option<String>,
+}
 
 /// A way to log in. Without a password, it is that of a connection that has not logged in at all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,48 +31,68 @@ pub fn directives(
     file: &Path,
     read: impl Fn(&Path) -> Option<String>,
 ) -> Option<Vec<(String, String)>> {
-    let all = Config::read(file, Path::new(""), &read)?.0.into_iter();
-    let pairs = all.filter_map(|words| {
+    let read = |file: &Path| vec![read(file).ok_or_else(String::new)];
+    let Config { lines, gap } = Config::read(file, Path::new(""), &read);
+    let pairs = lines.into_iter().filter_map(|words| {
         let mut words = words.into_iter();
         words.next().zip(words.next())
     });
-    Some(pairs.collect())
+    gap.is_none().then(|| pairs.collect())
 }
 
 impl Config {
-    /// `folder` is the one in which the server is started. Returns `None` if a file cannot be read.
+    /// `folder` is the one in which the server is started. `read` returns the text of each file that a name stands for, or why it cannot.
     pub(super) fn read(
         file: &Path,
         folder: &Path,
-        read: &impl Fn(&Path) -> Option<String>,
-    ) -> Option<Self> {
+        read: &impl Fn(&Path) -> Vec<Result<String, String>>,
+    ) -> Self {
         let mut config = Self::default();
-        config.include(file, folder, read, MOST_INCLUDES)?;
+        if config.include(file, folder, read, MOST_INCLUDES).is_none() {
+            let file = file.display();
+            config.gap = Some(format!("the include lines of {file} form a loop"));
+        }
         // That file has only lines that begin with `user`.
         if let Some(users) = config.value("aclfile").filter(|it| !it.is_empty()) {
-            let text = read(&config.folder(folder).join(users)).unwrap_or_default();
-            config.0.extend(text.lines().filter_map(words));
+            for text in read(&config.folder(folder).join(users)).iter().flatten() {
+                config.lines.extend(text.lines().filter_map(words));
+            }
         }
-        Some(config)
+        config
     }
 
+    /// Returns `None` if the files are nested too deeply.
     fn include(
         &mut self,
         file: &Path,
         folder: &Path,
-        read: &impl Fn(&Path) -> Option<String>,
+        read: &impl Fn(&Path) -> Vec<Result<String, String>>,
         depth: usize,
     ) -> Option<()> {
-        for words in read(file)?.lines().filter_map(words) {
+        let texts = read(file);
+        if let Some(why) = texts.iter().find_map(|it| it.as_ref().err()) {
+            self.gap.get_or_insert_with(|| why.clone());
+        }
+        for words in texts
+            .iter()
+            .flatten()
+            .flat_map(|it| it.lines())
+            .filter_map(words)
+        {
             match &words[..] {
                 [name, other] if name.eq_ignore_ascii_case("include") => {
                     let other = self.folder(folder).join(other);
                     self.include(&other, folder, read, depth.checked_sub(1)?)?;
                 }
-                _ => self.0.push(words),
+                _ => self.lines.push(words),
             }
         }
         Some(())
+    }
+
+    /// Why some directives are not known, if that is so.
+    pub(super) fn gap(&self) -> Option<&str> {
+        self.gap.as_deref()
     }
 
     /// The server's working directory, which each `dir` changes at once.
@@ -79,7 +103,7 @@ impl Config {
 
     /// The arguments of each directive with this name.
     fn all<'c>(&'c self, name: &'c str) -> impl Iterator<Item = &'c [String]> {
-        let all = self.0.iter().filter_map(|words| words.split_first());
+        let all = self.lines.iter().filter_map(|words| words.split_first());
         all.filter_map(move |(known, rest)| known.eq_ignore_ascii_case(name).then_some(rest))
     }
 
@@ -185,9 +209,10 @@ mod tests {
     fn config(files: &[(&str, &str)]) -> Config {
         let read = |file: &Path| {
             let found = files.iter().find(|(name, _)| Path::new(name) == file);
-            found.map(|(_, text)| (*text).to_owned())
+            let text = found.map(|(_, text)| (*text).to_owned());
+            vec![text.ok_or("it is missing".to_owned())]
         };
-        Config::read(Path::new("/main"), Path::new("/run"), &read).unwrap()
+        Config::read(Path::new("/main"), Path::new("/run"), &read)
     }
 
     fn logins(files: &[(&str, &str)]) -> Vec<String> {
@@ -216,6 +241,22 @@ mod tests {
             ("/data/secret", "RequirePass \"new\""),
         ];
         assert_eq!(logins(&files), [":new", ":"]);
+    }
+
+    #[test]
+    fn a_file_that_cannot_be_read_leaves_a_gap_among_the_other_directives() {
+        let text = "port 1\ninclude /more\ndir /data";
+        let config = config(&[("/main", text)]);
+        assert_eq!(config.gap(), Some("it is missing"));
+        assert_eq!(
+            ["port", "dir"].map(|it| config.value(it)),
+            [Some("1"), Some("/data")]
+        );
+        let main = Path::new("/main");
+        assert_eq!(
+            directives(main, |it| (it == main).then(|| text.to_owned())),
+            None
+        );
     }
 
     #[test]

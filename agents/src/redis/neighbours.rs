@@ -81,8 +81,7 @@ fn all(call: &Call) -> Vec<Neighbour> {
     let neighbours = others.filter_map(|it| {
         let id = scheduler::base_name(&it.id).to_owned();
         let parameters = reading.values(&id, Some(&me))?.parameters;
-        let parameter = |name: &str| Some(parameters.get(name)?.trim()).filter(|it| !it.is_empty());
-        let settings = Settings::on_this_node(parameter);
+        let settings = Settings::on_this_node(|name| parameters.get(name).map(String::as_str));
         let runs_here = it.running_on.iter().any(|at| is_here(*at));
         Some(Neighbour {
             id,

@@ -1,11 +1,11 @@
 //! Works out the files and ports of a Redis server from the parameters of its resource and from its configuration file.
 
-use super::config::{Config, Login};
-use crate::{call::Call, programs::Owner};
-use std::{
-    fs,
-    path::{Path, PathBuf},
+use super::{
+    config::{Config, Login},
+    includes,
 };
+use crate::{call::Call, programs::Owner};
+use std::path::{Path, PathBuf};
 
 /// The usual places of the server, each with its user, and of the configuration. The first that exists counts.
 const SERVERS: [(&str, &str); 2] = [
@@ -42,8 +42,11 @@ pub(crate) struct Settings {
     /// The folder with the data.
     pub(super) data: PathBuf,
     pub(super) snapshot: PathBuf,
-    /// The file to which it appends every write, if it does.
-    log: Option<PathBuf>,
+    /// The folder with the append-only files, whether or not the server is to write them, and how their paths begin.
+    pub(super) log_folder: PathBuf,
+    log: PathBuf,
+    /// The only append-only file of a server before version 7.
+    pub(super) single_log: PathBuf,
     tunnel_host: String,
     tunnel_ports: String,
 }
@@ -62,6 +65,7 @@ impl Settings {
     }
 
     pub(super) fn on_this_node<'p>(parameter: impl Fn(&str) -> Option<&'p str>) -> Self {
+        let parameter = |name: &str| Some(parameter(name)?.trim()).filter(|it| !it.is_empty());
         let usual = CONFIGS.into_iter().find(|file| Path::new(file).is_file());
         let config = Path::new(parameter("config").or(usual).unwrap_or(CONFIGS[1]));
         let installed = SERVERS
@@ -71,8 +75,8 @@ impl Settings {
         let owner = Owner::named(parameter("user").unwrap_or(user));
         let given_folder = PathBuf::from(parameter("rundir").unwrap_or("/var/run/redis"));
         let folder = resolved(&given_folder);
-        let read = |file: &Path| Some(text_of(file, owner.as_ref().ok()));
-        let directives = Config::read(config, &folder, &read).unwrap_or_default();
+        let read = |name: &Path| includes::texts_of(name, owner.as_ref().ok());
+        let directives = Config::read(config, &folder, &read);
         let value = |name| directives.value(name);
         let is_on = |name| directives.is_on(name);
         let number = |text: Option<&str>| text?.parse::<u16>().ok().filter(|port| *port > 0);
@@ -83,10 +87,8 @@ impl Settings {
         let own_port = own_port.unwrap_or(USUAL_PORT);
         let data = resolved(&directives.folder(&folder));
         let snapshot = value("dbfilename").unwrap_or("dump.rdb");
-        let log = is_on("appendonly").then(|| {
-            let folder = Path::new(value("appenddirname").unwrap_or("appendonlydir"));
-            data.join(folder.join(value("appendfilename").unwrap_or("appendonly.aof")))
-        });
+        let log_folder = data.join(value("appenddirname").unwrap_or("appendonlydir"));
+        let log_name = value("appendfilename").unwrap_or("appendonly.aof");
         let login = parameter("admin_password").map(|password| Login {
             user: parameter("admin_user").map(str::to_owned),
             password: Some(password.to_owned()),
@@ -100,7 +102,9 @@ impl Settings {
             port: number(parameter("port")).unwrap_or(own_port),
             own_port,
             snapshot: data.join(snapshot),
-            log,
+            log: log_folder.join(log_name),
+            single_log: data.join(log_name),
+            log_folder,
             tunnel_host: parameter("tunnel_host").unwrap_or("127.0.0.1").to_owned(),
             tunnel_ports: parameter("tunnel_port_map").unwrap_or_default().to_owned(),
             owner,
@@ -113,7 +117,7 @@ impl Settings {
 
     /// Whether the server appends every write to a file.
     pub(super) fn is_logged(&self) -> bool {
-        self.log.is_some()
+        self.directives.is_on("appendonly")
     }
 
     /// Whether it writes its data to the disk at all. By default, it makes snapshots.
@@ -122,32 +126,18 @@ impl Settings {
     }
 
     /// One of these files exists if the server has a whole log.
-    pub(super) fn signs_of_log(&self) -> Vec<PathBuf> {
-        let manifest = self.log.iter().map(|log| {
-            let mut name = log.as_os_str().to_owned();
-            name.push(".manifest");
-            name.into()
-        });
-        manifest
-            .chain(
-                self.log
-                    .iter()
-                    .filter_map(|log| Some(self.data.join(log.file_name()?))),
-            )
-            .collect()
+    pub(super) fn signs_of_log(&self) -> [PathBuf; 2] {
+        let mut manifest = self.log.as_os_str().to_owned();
+        manifest.push(".manifest");
+        [manifest.into(), self.single_log.clone()]
     }
 
-    /// The files and folders from which the server loads its data. Before version 7, the log is a single file.
+    /// The files and folders from which the server loads its data.
     pub(super) fn loaded_files(&self) -> Vec<PathBuf> {
-        let Some(log) = &self.log else {
-            return vec![self.snapshot.clone()];
-        };
-        let single = log.file_name().map(|name| self.data.join(name));
-        log.parent()
-            .map(Path::to_owned)
-            .into_iter()
-            .chain(single)
-            .collect()
+        match self.is_logged() {
+            true => vec![self.log_folder.clone(), self.single_log.clone()],
+            false => vec![self.snapshot.clone()],
+        }
     }
 
     /// The host and the port that a replica follows if the primary is on this node.
@@ -176,27 +166,10 @@ impl Settings {
             return Some(Shared::Port(other.own_port));
         }
         let snapshot = Some(&self.snapshot).filter(|it| **it == other.snapshot);
-        let file = snapshot.or(self.log.as_ref().filter(|_| self.log == other.log))?;
+        let are_logged = self.is_logged() && other.is_logged();
+        let file = snapshot.or(Some(&self.log).filter(|it| are_logged && **it == other.log))?;
         Some(Shared::Data(file.clone()))
     }
-}
-
-/// The text of a file, or of all that a name with a `*` stands for. With a file that cannot be read, the server does not start.
-/// The server's user may say which files those are, so they are read with its rights.
-fn text_of(path: &Path, owner: Option<&Owner>) -> String {
-    let read = |file: &Path| match owner.map(|it| it.read(file)) {
-        Some(bytes) => String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned(),
-        None => cib::store::read_text(file).unwrap_or_default(),
-    };
-    let pattern = path.file_name().and_then(|it| it.to_str()?.split_once('*'));
-    let Some(((start, end), folder)) = pattern.zip(path.parent()) else {
-        return read(path);
-    };
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-    let mut names = Vec::from_iter(names.filter(|it| it.starts_with(start) && it.ends_with(end)));
-    names.sort();
-    Vec::from_iter(names.iter().map(|name| read(&folder.join(name)))).join("\n")
 }
 
 /// A path without links, as far as it exists.
@@ -210,6 +183,7 @@ pub(super) fn resolved(path: &Path) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
 
     fn server(parameters: &[(&str, &str)], config: &str) -> Settings {
         let file = tempfile::NamedTempFile::new().unwrap();
@@ -237,10 +211,11 @@ mod tests {
     }
 
     #[test]
-    fn a_port_is_found_in_included_files() {
+    fn a_port_is_found_in_included_files_even_if_one_cannot_be_read() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("a.conf"), "port 6380").unwrap();
         fs::write(folder.path().join("b.conf.old"), "port 6381").unwrap();
+        std::os::unix::fs::symlink("lost", folder.path().join("c.conf")).unwrap();
         let settings = server(&[], &format!("include {}/*.conf", folder.path().display()));
         assert_eq!(settings.port, 6380);
     }

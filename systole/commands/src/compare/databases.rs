@@ -15,21 +15,9 @@ pub(super) struct Database {
     pub(super) checkpoint: (u64, u64),
     /// Nothing has ever been created in it.
     pub(super) is_pristine: bool,
-    /// It has been one of a service's copies before.
+    /// It has been one of a service's copies before. Only commands up to release 0.5.0 ask for that.
     #[serde(default)]
     pub(super) was_a_copy: bool,
-}
-
-/// Objects to a start from this directory while a node cannot be asked for its own.
-pub(super) fn beside_unseen(database: &Database, node: &str) -> Option<Finding> {
-    let path = &database.path;
-    (database.is_source && database.was_a_copy).then(|| Finding {
-        nodes: vec![node.to_owned()],
-        ..Finding::failure(
-            format!("The database in {path} has been replicated before, and {node} may have a newer copy, which would be replaced."),
-            format!("bring {node} back first"),
-        )
-    })
 }
 
 /// `all`: each node with its directory.

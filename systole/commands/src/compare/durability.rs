@@ -4,8 +4,7 @@
 
 use super::inventory::Remark;
 use cib::Element;
-use ocf_agents::redis::directives;
-use std::path::{Path, PathBuf};
+use ocf_agents::redis::Persistence;
 
 /// A snapshot without keys has only a few fields about the server, and is shorter than this.
 const EMPTY_SNAPSHOT_BYTES: usize = 256;
@@ -18,18 +17,9 @@ pub(super) fn warning(what: impl Into<String>, next: impl Into<String>) -> Remar
     }
 }
 
-/// Judges Redis's configuration file. `read` returns the text of a file.
-pub(super) fn redis(file: &Path, read: impl Fn(&Path) -> Option<String>) -> Vec<Remark> {
-    let Some(directives) = directives(file, read) else {
-        return Vec::new();
-    };
-    let is = |name: &str, value: &str| {
-        let last = directives
-            .iter()
-            .rfind(|(known, _)| known.eq_ignore_ascii_case(name));
-        last.is_some_and(|(_, set)| set.eq_ignore_ascii_case(value))
-    };
-    let lost = match (is("appendonly", "yes"), is("appendfsync", "always")) {
+/// Judges how Redis is set up to write to its disk.
+pub(super) fn redis(persistence: &Persistence) -> Vec<Remark> {
+    let lost = match (persistence.is_logged, persistence.is_flushed) {
         (true, true) => return Vec::new(),
         (true, false) => "a blackout loses the last writes to Redis",
         (false, _) => {
@@ -39,36 +29,16 @@ pub(super) fn redis(file: &Path, read: impl Fn(&Path) -> Option<String>) -> Vec<
     let next = format!(
         "unless it is only a cache, put 'appendonly yes' and 'appendfsync always' into {}. Redis then ignores its snapshot, so on each node that has data, first start it and run \
          'redis-cli config set appendonly yes'",
-        file.display()
+        persistence.config.display()
     );
     vec![warning(lost, next)]
-}
-
-/// Returns the files and folders in which Redis keeps its data, or nothing if its configuration does not name their directory.
-pub(super) fn redis_data(
-    file: &Path,
-    read: impl Fn(&Path) -> Option<String>,
-) -> Option<[PathBuf; 3]> {
-    let directives = directives(file, read)?;
-    let value = |name: &str| {
-        directives
-            .iter()
-            .rfind(|(known, _)| known.eq_ignore_ascii_case(name))
-    };
-    let directory = Path::new(&value("dir")?.1);
-    let names = [
-        ("dbfilename", "dump.rdb"),
-        ("appendfilename", "appendonly.aof"),
-        ("appenddirname", "appendonlydir"),
-    ];
-    Some(names.map(|(name, usual)| directory.join(value(name).map_or(usual, |(_, set)| set))))
 }
 
 /// Whether a data file of Redis that begins like this holds any key. Even a server that was never used leaves a snapshot.
 pub(super) fn has_keys(beginning: &[u8]) -> bool {
     // In a snapshot, the keys of a database follow the codes for "select database" and for its size.
     let selects = |codes: &[u8]| matches!(codes, [0xFE, _, 0xFB]);
-    match beginning.strip_prefix(b"REDIS") {
+    match (beginning.strip_prefix(b"REDIS")).or(beginning.strip_prefix(b"VALKEY")) {
         Some(snapshot) => snapshot.len() > EMPTY_SNAPSHOT_BYTES || snapshot.windows(3).any(selects),
         // The manifest of the append-only files only lists them.
         None => !beginning.is_empty() && !beginning.starts_with(b"file "),
@@ -125,7 +95,7 @@ pub(super) fn postgresql_replication(setting: impl Fn(&str) -> Option<String>) -
 }
 
 /// Judges a resource in the output of `drbdadm dump`. What it does not set comes from the common section.
-pub(super) fn drbd(resource: &str, dump: &str) -> Vec<Remark> {
+pub(super) fn drbd(resource: &str, dump: &str) -> Result<Vec<Remark>, String> {
     let section = |head: &str| {
         let lines = dump
             .lines()
@@ -134,7 +104,7 @@ pub(super) fn drbd(resource: &str, dump: &str) -> Vec<Remark> {
     };
     let (common, own) = (section("common"), section(&format!("resource {resource}")));
     if own.is_empty() {
-        return Vec::new();
+        return Err(format!("'drbdadm dump' shows no resource {resource}"));
     }
     let option = |name: &str| {
         let lines = common.iter().chain(&own);
@@ -158,7 +128,7 @@ pub(super) fn drbd(resource: &str, dump: &str) -> Vec<Remark> {
             "set 'fencing resource-and-stonith', and the handlers crm-fence-peer.sh and crm-unfence-peer.sh",
         ));
     }
-    found
+    Ok(found)
 }
 
 /// Judges the exports of the kernel's NFS server.
@@ -217,37 +187,31 @@ mod tests {
             .collect()
     }
 
-    fn of_redis(main: &str, included: &str) -> String {
-        let files = [("/main", main), ("/more", included)];
-        let read = |path: &Path| {
-            Some(
-                files
-                    .iter()
-                    .find(|(name, _)| path == Path::new(name))?
-                    .1
-                    .to_owned(),
-            )
-        };
-        said(redis(Path::new("/main"), read))
-    }
-
     #[test]
     fn redis_must_write_each_command_to_its_disk() {
-        assert!(of_redis("# appendonly yes\nappendfsync always", "").contains("last snapshot"));
-        assert!(of_redis("appendonly yes", "").contains("the last writes"));
-        assert_eq!(
-            of_redis("  APPENDONLY \"Yes\"\r\nappendfsync\talways \r\n", ""),
-            ""
-        );
+        let with = |text: &str| {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, text).unwrap();
+            let config = file.path().display().to_string();
+            let parameters = [("config", &*config), ("user", "nobody at all")];
+            let parameters = parameters.map(|(name, it)| (name.to_owned(), it.to_owned()));
+            said(redis(&Persistence::of(&parameters.into()).unwrap()))
+        };
+        assert!(with("appendfsync always").contains("last snapshot"));
+        assert!(with("appendonly yes").contains("the last writes"));
+        assert_eq!(with("appendonly yes\nappendfsync always"), "");
     }
 
     #[test]
-    fn the_last_directive_of_redis_counts_wherever_it_is() {
-        let safe = "appendonly yes\nappendfsync always";
-        assert_eq!(of_redis("appendonly no\ninclude /more", safe), "");
-        assert!(of_redis("include /more\nappendonly no", safe).contains("last snapshot"));
-        for unknown in ["include /main", "include /conf.d/*.conf"] {
-            assert_eq!(of_redis(unknown, ""), "", "the settings are not known");
+    fn an_unused_server_has_no_keys_in_its_snapshot() {
+        for magic in ["REDIS0010", "VALKEY080"] {
+            let snapshot =
+                |keys: &[u8]| [magic.as_bytes(), b"\xfa\x01a\x01b", keys, b"\xff"].concat();
+            assert!(!has_keys(&snapshot(b"")), "{magic}");
+            assert!(
+                has_keys(&snapshot(b"\xfe\x00\xfb\x01\x00\x00\x01k\x01v")),
+                "{magic}"
+            );
         }
     }
 
@@ -273,6 +237,8 @@ mod tests {
     #[test]
     fn drbd_must_be_synchronous_and_fence_its_peer() {
         let example = include_str!("../../../../examples/mail-store/mail.res");
+        assert!(drbd("post", example).is_err());
+        let drbd = |resource, dump: &str| drbd(resource, dump).unwrap();
         assert_eq!(said(drbd("mail", example)), "");
         let in_common = format!("common {{\n net {{\n  protocol   A;\n }}\n}}\n{example}");
         assert_eq!(said(drbd("mail", &in_common)), "");

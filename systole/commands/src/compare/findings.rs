@@ -59,7 +59,14 @@ pub(super) fn of(inventories: &BTreeMap<String, Inventory>) -> Vec<Finding> {
     let mut remarks: BTreeMap<&Remark, Vec<String>> = BTreeMap::new();
     for (node, inventory) in inventories {
         for item in &inventory.items {
-            let seen = items.entry((item.kind, &item.name)).or_default();
+            // The copies of a database replace each other even if each node has its own path for it.
+            let owner = item
+                .resources
+                .first()
+                .filter(|_| item.kind == Kind::Database);
+            let seen = items
+                .entry((item.kind, owner.unwrap_or(&item.name)))
+                .or_default();
             seen.push((node, item));
         }
         for remark in &inventory.remarks {
@@ -116,6 +123,21 @@ pub(super) fn unchecked(node: &str, is_online: bool) -> Finding {
         fails: is_online,
         nodes: vec![node.to_owned()],
         ..Finding::warning(format!("{node} {why}, so it was not checked."), next)
+    }
+}
+
+/// Objects to a new resource that would replace data which nobody has seen.
+pub(super) fn unseen_data(node: &str, resource: &str, has_answered: bool) -> Finding {
+    let next = match has_answered {
+        true => format!("upgrade {node}, or compare its data yourself and use --force"),
+        false => format!("bring {node} back first, or use --force if it has no data that you need"),
+    };
+    let what = format!(
+        "The data of {resource} was not checked on every node: {node} may have a newer copy or other data, which would be replaced."
+    );
+    Finding {
+        nodes: vec![node.to_owned()],
+        ..Finding::failure(what, next)
     }
 }
 

@@ -14,7 +14,10 @@ use crate::{
 use cib::Element;
 use client::{agents, time};
 use diagnosis::verification::data_loss;
-use ocf_agents::postgresql::{self, Control};
+use ocf_agents::{
+    postgresql::{self, Control},
+    redis::Persistence,
+};
 use ocf_runner::{Action, Agent, Runner};
 use scheduler::{
     Reading,
@@ -22,6 +25,7 @@ use scheduler::{
 };
 use serde::{Deserialize, Serialize};
 use std::{
+    cell::OnceCell,
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
     path::{Path, PathBuf},
@@ -73,7 +77,7 @@ pub(super) struct Item {
     pub(super) state: Option<String>,
     /// The files of a folder, with their states.
     pub(super) parts: BTreeMap<String, String>,
-    resources: BTreeSet<String>,
+    pub(super) resources: BTreeSet<String>,
 }
 
 /// Something that is wrong on a node whatever the others have.
@@ -121,15 +125,23 @@ impl Inventory {
         let mut taker = Taker::new(&needs);
         let mut databases = Vec::new();
         for need in needs.iter().filter(|need| new.find_id(&need.id).is_some()) {
-            let database = need.database(new, node);
             taker.resource(need);
             taker.not_running(need);
+            let database = need.database(new, node).unwrap_or_else(|why| {
+                taker.cannot_check(need, "the data", &why);
+                None
+            });
             // Settings within a data directory that is about to be replaced do not count.
             if database.as_ref().is_none_or(|it| it.is_source) || need.has_settings_outside_data() {
                 taker.keeps_data(need);
             }
             databases.extend(database);
-            taker.redis_data(need, document, node);
+            if need.is_redis()
+                && need.is_promotable
+                && let Err(why) = taker.redis_data(need, document, node)
+            {
+                taker.cannot_check(need, "the data", &why);
+            }
             taker.validate(need, document, node);
         }
         Self {
@@ -137,18 +149,33 @@ impl Inventory {
             ..taker.finish()
         }
     }
+
+    /// Whether it tells what data the node has for a new resource, or has a reason of its own to refuse the resource.
+    pub(super) fn accounts_for(&self, id: &str) -> bool {
+        let mut own = self.items.iter().filter(|item| item.resources.contains(id));
+        own.any(|item| item.kind == Kind::Database || item.required && item.state.is_none())
+            || !self.databases.is_empty()
+            || self.remarks.iter().any(|remark| remark.fails)
+    }
 }
 
-/// A primitive, with those of its parameters that are paths.
+/// The resources in `new` that replace whatever data a node has with that of their first primary. `document` contains them.
+pub(super) fn replacing_data(document: &Element, node: &str, new: &Element) -> Vec<String> {
+    let has_no_primary = |need: &Need| data_loss::last_primary(document, &need.id).is_none();
+    let mut needs = Need::all(document, node);
+    needs.retain(|need| new.find_id(&need.id).is_some() && need.is_promotable);
+    needs.retain(|need| need.choice(new).is_some() || need.is_redis() && has_no_primary(need));
+    needs.into_iter().map(|need| need.id).collect()
+}
+
+/// A primitive, with its parameters on one node.
 #[derive(Clone)]
 struct Need {
     id: String,
     agent: String,
+    parameters: BTreeMap<String, String>,
+    /// Those of the parameters that are paths.
     paths: BTreeMap<String, PathBuf>,
-    hypervisor: Option<String>,
-    drbd_resource: Option<String>,
-    /// The user who runs PostgreSQL.
-    pgdba: Option<String>,
     is_promotable: bool,
 }
 
@@ -187,12 +214,10 @@ impl Need {
             .parameters;
         Some(Self {
             id: id.to_owned(),
-            hypervisor: parameters.get("hypervisor").cloned(),
-            drbd_resource: parameters.get("drbd_resource").cloned(),
-            pgdba: parameters.get("pgdba").cloned(),
             is_promotable: resource.in_promotable,
             agent: resource.agent.clone(),
-            paths: paths(parameters),
+            paths: paths(parameters.clone()),
+            parameters,
         })
     }
 
@@ -200,27 +225,58 @@ impl Need {
         self.agent.rsplit(':').next().unwrap_or_default()
     }
 
+    fn parameter(&self, name: &str) -> Option<&str> {
+        self.parameters.get(name).map(String::as_str)
+    }
+
+    fn is_redis(&self) -> bool {
+        self.agent.starts_with("ocf:") && self.kind() == "redis"
+    }
+
+    /// The record by which `new` chooses the node that our agent for PostgreSQL starts from, if it does.
+    fn choice<'n>(&self, new: &'n Element) -> Option<&'n str> {
+        let name = format!("{}{}", self.id, postgresql::RECORD);
+        let record = new.descendants().find(|e| e.attr("name") == Some(&name))?;
+        record.attr("value")
+    }
+
     /// The data that our agent for PostgreSQL would find on this node, if `new` chooses a node to start from.
-    fn database(&self, new: &Element, node: &str) -> Option<Database> {
-        let record = format!("{}{}", self.id, postgresql::RECORD);
-        let record = new
-            .descendants()
-            .find(|e| e.attr("name") == Some(&record))?;
-        let (data, pg_ctl) = (self.paths.get("pgdata")?, self.paths.get("pgctl")?);
-        let control = Control::read(pg_ctl, data, self.pgdba()).ok();
-        Some(Database {
+    fn database(&self, new: &Element, node: &str) -> Result<Option<Database>, String> {
+        let paths = self.paths.get("pgdata").zip(self.paths.get("pgctl"));
+        let Some((record, (data, pg_ctl))) = self.choice(new).zip(paths) else {
+            return Ok(None);
+        };
+        let exists = self.examine(|| machine::has_database(data))?;
+        let control = exists.then(|| Control::read(pg_ctl, data, self.pgdba()));
+        let control = control.transpose()?;
+        Ok(Some(Database {
             path: data.display().to_string(),
-            is_source: postgresql::complete_copies(record.attr("value")?) == [node],
+            is_source: postgresql::complete_copies(record) == [node],
             system: control.as_ref().map(Control::system),
             checkpoint: control
                 .as_ref()
                 .map(Control::checkpoint)
                 .unwrap_or_default(),
             is_pristine: control.as_ref().is_some_and(Control::is_pristine),
-            was_a_copy: self
-                .look(|| postgresql::was_a_copy(data).then_some(()))
-                .is_some(),
-        })
+            was_a_copy: self.examine(|| Ok(postgresql::was_a_copy(data)))?,
+        }))
+    }
+
+    fn postgresql_settings(&self, pg_ctl: &Path, data: &Path) -> Result<Vec<Remark>, String> {
+        let config = self.paths.get("config");
+        let read =
+            |name: &str| self.examine(|| machine::postgresql_setting(pg_ctl, data, config, name));
+        let failure = OnceCell::new();
+        let setting = |name: &str| read(name).map_err(|why| failure.set(why)).ok();
+        let mut remarks = durability::postgresql(setting);
+        if self.kind() == "postgresql" {
+            remarks.extend(durability::postgresql_replication(setting));
+        }
+        // The server tells nothing on a node that has yet to get its copy.
+        match failure.into_inner() {
+            Some(why) if self.examine(|| machine::has_database(data))? => Err(why),
+            _ => Ok(remarks),
+        }
     }
 
     fn has_settings_outside_data(&self) -> bool {
@@ -228,8 +284,9 @@ impl Need {
         paths.is_some_and(|(config, data)| !config.starts_with(data))
     }
 
+    /// The user who runs PostgreSQL.
     fn pgdba(&self) -> &str {
-        self.pgdba.as_deref().unwrap_or(postgresql::DEFAULT_OWNER)
+        self.parameter("pgdba").unwrap_or(postgresql::DEFAULT_OWNER)
     }
 
     /// Looks at the resource's files. PostgreSQL's user can put links among them, so root does not read those.
@@ -238,6 +295,15 @@ impl Need {
             "pgsql" | "postgresql" => postgresql::as_owner(self.pgdba(), work),
             _ => work(),
         }
+    }
+
+    /// The same for work that says why it fails.
+    fn examine<T: Send>(
+        &self,
+        work: impl FnOnce() -> Result<T, String> + Send,
+    ) -> Result<T, String> {
+        let result = self.look(|| Some(work()));
+        result.unwrap_or_else(|| Err(format!("cannot become the user {}", self.pgdba())))
     }
 
     /// DRBD's devices exist only while its resource runs, and can be opened only on the primary.
@@ -351,7 +417,8 @@ impl Taker {
         if need.agent == config::DRBD_AGENT {
             self.folder(need, Path::new("/etc/drbd.d"));
         }
-        if need.kind() == "VirtualDomain" && !machine::libvirt_answers(need.hypervisor.as_deref()) {
+        if need.kind() == "VirtualDomain" && !machine::libvirt_answers(need.parameter("hypervisor"))
+        {
             self.remarks.insert(Remark {
                 fails: true,
                 what: "libvirt does not answer, and the agent of a virtual machine then gets the node fenced".to_owned(),
@@ -444,8 +511,10 @@ impl Taker {
             }
             None => self.path(need, Kind::File, file, required),
         }
-        if need.kind() == "VirtualDomain" {
-            for disk in disks(&definition(file)).filter_map(source) {
+        if need.kind() == "VirtualDomain"
+            && let Ok(domain) = definition(file)
+        {
+            for disk in disks(&domain).filter_map(source) {
                 self.path(need, Kind::Storage, &disk, true);
             }
         }
@@ -546,33 +615,75 @@ impl Taker {
         }
     }
 
+    /// Refuses a resource because something could not be looked at, unless it is refused for a missing thing anyway.
+    fn cannot_check(&mut self, need: &Need, what: &str, why: &str) {
+        if !self.lacks_something(need) {
+            self.remarks.insert(Remark {
+                fails: true,
+                what: format!("{what} of {} cannot be checked: {why}", need.id),
+                next: "correct that, or check it yourself and use --force".to_owned(),
+            });
+        }
+    }
+
+    fn lacks_something(&self, need: &Need) -> bool {
+        let lacks = |i: &Item| i.required && i.state.is_none() && i.resources.contains(&need.id);
+        self.items.values().any(lacks)
+    }
+
+    /// Whether some of its files exist only on the node on which it runs.
+    fn needs_a_mount(&self, need: &Need) -> bool {
+        need.kind() != "Filesystem" && need.paths.values().any(|p| self.is_mounted(p))
+    }
+
     /// Warns of settings with which the server loses acknowledged writes, and identifies the storage that all nodes must share.
     fn keeps_data(&mut self, need: &Need) {
+        let mut shared = Vec::new();
+        match self.risky_settings(need, &mut shared) {
+            Ok(remarks) => self.remarks.extend(remarks),
+            Err(_) if self.needs_a_mount(need) => {}
+            Err(why) => self.cannot_check(need, "the settings", &why),
+        }
+        for path in shared {
+            match machine::storage_identity(&path) {
+                Ok(None) => {}
+                Ok(Some(identity)) => {
+                    self.remarks.extend(identity.is_empty().then(|| durability::warning(
+                        format!("{} has no UUID, so it is not known whether all nodes see the same disk", path.display()),
+                        "compare the disk's serial number on every node",
+                    )));
+                    let name = format!("behind {}", path.display());
+                    self.note(&need.id, Kind::Storage, &name, || Some(identity));
+                }
+                Err(why) => self.cannot_check(need, "the storage", &why),
+            }
+        }
+    }
+
+    /// Judges the server's own settings, and adds the storage that they name to `shared`.
+    fn risky_settings(
+        &mut self,
+        need: &Need,
+        shared: &mut Vec<PathBuf>,
+    ) -> Result<Vec<Remark>, String> {
         let defaults = self.defaults(need);
         let path = |name: &str| need.paths.get(name).or(defaults.get(name));
-        let setting = |name: &str| {
-            let (pg_ctl, data, config) =
-                (path("pgctl")?, path("pgdata")?, need.paths.get("config"));
-            need.look(|| machine::postgresql_setting(pg_ctl, data, config, name))
-        };
-        let mut shared = Vec::new();
-        let warnings = match (need.kind(), path("config")) {
-            ("redis", Some(file)) => durability::redis(file, machine::text),
-            ("pgsql", _) => durability::postgresql(setting),
-            ("postgresql", _) => {
-                let mut remarks = durability::postgresql(setting);
-                remarks.extend(durability::postgresql_replication(setting));
-                remarks
-            }
-            ("drbd", _) => {
-                let name = need.drbd_resource.as_deref().unwrap_or_default();
-                durability::drbd(name, &machine::drbd_configuration())
+        Ok(match (need.kind(), path("config")) {
+            _ if need.is_redis() => durability::redis(&Persistence::of(&need.parameters)?),
+            ("pgsql" | "postgresql", _) => match path("pgctl").zip(path("pgdata")) {
+                Some((pg_ctl, data)) => need.postgresql_settings(pg_ctl, data)?,
+                None => Vec::new(),
+            },
+            ("drbd", _) if need.agent.starts_with("ocf:") => {
+                let name = need.parameter("drbd_resource").unwrap_or_default();
+                let dump = machine::drbd_configuration(need.paths.get("drbdconf"))?;
+                durability::drbd(name, &dump)?
             }
             ("nfs-server" | "nfs-kernel-server" | "nfsserver", _) => {
-                durability::exports(&machine::exports())
+                durability::exports(&machine::exports(Path::new("/etc"))?)
             }
             ("VirtualDomain", Some(file)) => {
-                let domain = definition(file);
+                let domain = definition(file)?;
                 let written = || disks(&domain).filter(|disk| durability::is_written(disk));
                 shared.extend(written().filter_map(source));
                 written().filter_map(durability::virtual_disk).collect()
@@ -582,29 +693,18 @@ impl Taker {
                 Vec::new()
             }
             _ => Vec::new(),
-        };
-        self.remarks.extend(warnings);
-        for path in shared {
-            if let Some(identity) = machine::storage_identity(&path) {
-                let name = format!("behind {}", path.display());
-                self.note(&need.id, Kind::Storage, &name, || Some(identity));
-            }
-        }
+        })
     }
 
     /// Notes the data that a replicated Redis already has here. The first primary's data replaces that of all others, so unless the
     /// agent remembers a primary, all nodes must have the same.
-    fn redis_data(&mut self, need: &Need, document: &Element, node: &str) {
-        let config = need
-            .paths
-            .get("config")
-            .filter(|_| need.kind() == "redis" && need.is_promotable);
-        let Some(paths) = config.and_then(|file| durability::redis_data(file, machine::text))
-        else {
-            return;
-        };
-        let state = machine::data_files(&paths, durability::has_keys);
-        let directory = paths[0].parent().unwrap_or(&paths[0]).display().to_string();
+    fn redis_data(&mut self, need: &Need, document: &Element, node: &str) -> Result<(), String> {
+        let persistence = Persistence::of(&need.parameters)?;
+        let state = machine::data_files(&persistence.files, durability::has_keys)?;
+        let directory = persistence.folder.display().to_string();
+        if persistence.lacks_folder {
+            return Err(format!("its folder {directory} is missing"));
+        }
         match data_loss::last_primary(document, &need.id) {
             None => {
                 self.note(&need.id, Kind::Database, &directory, || Some(state));
@@ -617,14 +717,12 @@ impl Taker {
             }
             Some(_) => {}
         }
+        Ok(())
     }
 
     /// Asks the agent whether it could start the resource here, unless it is already known that something is missing.
     fn validate(&mut self, need: &Need, document: &Element, node: &str) {
-        let lacks = |i: &Item| i.required && i.state.is_none() && i.resources.contains(&need.id);
-        let needs_a_mount =
-            need.kind() != "Filesystem" && need.paths.values().any(|p| self.is_mounted(p));
-        if needs_a_mount || need.is_on_drbd() || self.items.values().any(lacks) {
+        if self.needs_a_mount(need) || need.is_on_drbd() || self.lacks_something(need) {
             return;
         }
         let is_thorough = [
@@ -659,10 +757,11 @@ impl Taker {
     }
 }
 
-/// Reads libvirt's definition of a virtual machine. One that cannot be read has no disks.
-fn definition(file: &Path) -> Element {
-    let text = cib::store::read_text(file).unwrap_or_default();
-    Element::parse(&text).unwrap_or_else(|_| Element::new("domain"))
+/// Reads libvirt's definition of a virtual machine.
+fn definition(file: &Path) -> Result<Element, String> {
+    let cannot = |error: &dyn std::fmt::Display| format!("cannot read {}: {error}", file.display());
+    let text = cib::store::read_text(file).map_err(|error| cannot(&error))?;
+    Element::parse(&text).map_err(|error| cannot(&error))
 }
 
 fn disks(domain: &Element) -> impl Iterator<Item = &Element> {
@@ -689,6 +788,69 @@ mod tests {
         let text = format!("<cib>{configuration}<status/></cib>").replace("/dev/drbd0", device);
         let inventory = Inventory::of_configured(&Element::parse(&text).unwrap(), "alpha");
         inventory.items.iter().map(Item::title).collect()
+    }
+
+    /// Why a node refuses a new resource of this agent, as far as it could not look.
+    fn unchecked(agent: &str, parameters: &[(&str, &str)]) -> String {
+        let parameters = parameters
+            .iter()
+            .map(|(n, v)| ((*n).to_owned(), (*v).to_owned()));
+        let need = Need {
+            id: "new".to_owned(),
+            agent: agent.to_owned(),
+            paths: paths(parameters.clone()),
+            parameters: parameters.collect(),
+            is_promotable: false,
+        };
+        let mut taker = Taker::new(&[]);
+        taker.keeps_data(&need);
+        let refusals = taker.remarks.into_iter().filter(|it| it.fails);
+        refusals.map(|it| it.what).collect()
+    }
+
+    #[test]
+    fn settings_that_cannot_be_read_refuse_a_resource() {
+        let dir = tempfile::tempdir().unwrap();
+        let (folder, file) = (dir.path().to_str().unwrap(), dir.path().join("PG_VERSION"));
+        let user = nix::unistd::User::from_uid(nix::unistd::geteuid())
+            .unwrap()
+            .unwrap()
+            .name;
+        let postgresql = [
+            ("pgctl", "/nonexistent/pg_ctl"),
+            ("pgdata", folder),
+            ("pgdba", &user),
+        ];
+        assert_eq!(
+            unchecked(postgresql::AGENT, &postgresql),
+            "",
+            "it gets a copy"
+        );
+        std::fs::write(&file, "include /nonexistent").unwrap();
+        let config = [("config", file.to_str().unwrap()), ("user", &user)];
+        let drbd = [("drbd_resource", "r0"), ("drbdconf", "/nonexistent")];
+        let disk = [("device", &*format!("{}/disk", file.display()))];
+        for (agent, parameters, cause) in [
+            (
+                postgresql::AGENT,
+                &postgresql[..],
+                "cannot run /nonexistent/postgres",
+            ),
+            (
+                ocf_agents::redis::AGENT,
+                &config,
+                "cannot read /nonexistent",
+            ),
+            ("ocf:heartbeat:VirtualDomain", &config, "PG_VERSION: "),
+            (config::DRBD_AGENT, &drbd, "drbdadm"),
+            ("ocf:heartbeat:Filesystem", &disk, "PG_VERSION/disk: "),
+        ] {
+            let said = unchecked(agent, parameters);
+            assert!(
+                said.contains("of new cannot be checked") && said.contains(cause),
+                "{agent}: {said}"
+            );
+        }
     }
 
     #[test]

@@ -4,10 +4,10 @@ use crate::ocf::compare::digest;
 use std::{
     collections::BTreeMap,
     fs,
-    io::Read as _,
+    io::{self, Read as _},
     os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::{Command, Output, Stdio},
 };
 
 /// Larger files are compared by their size.
@@ -34,26 +34,61 @@ pub(super) fn content(path: &Path) -> Option<String> {
     match about.len() {
         _ if !about.is_file() => Some(String::new()),
         bytes if bytes > LARGE_BYTES => Some(format!("{bytes} bytes")),
-        _ => Some(short_digest(&beginning(path)?)),
+        _ => Some(short_digest(&beginning(path).ok()?)),
     }
 }
 
 /// The text of a configuration file.
-pub(super) fn text(path: &Path) -> Option<String> {
-    let bytes = beginning(path)?;
+pub(super) fn text(path: &Path) -> Result<String, String> {
+    let bytes = beginning(path).map_err(|error| unreadable(path, &error))?;
     let text = String::from_utf8_lossy(&bytes);
-    Some(text.trim_start_matches('\u{feff}').to_owned())
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
-fn beginning(path: &Path) -> Option<Vec<u8>> {
+fn beginning(path: &Path) -> io::Result<Vec<u8>> {
     let mut options = fs::OpenOptions::new();
     let file = options
         .read(true)
         .custom_flags(nix::libc::O_NONBLOCK)
         .open(path);
     let mut bytes = Vec::new();
-    file.ok()?.take(LARGE_BYTES).read_to_end(&mut bytes).ok()?;
-    Some(bytes)
+    file?.take(LARGE_BYTES).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+fn unreadable(path: &Path, error: &io::Error) -> String {
+    format!("cannot read {}: {error}", path.display())
+}
+
+/// What is at a path, if anything is. A link that leads nowhere is an error, because its disk may only not be mounted.
+fn entry(path: &Path) -> Result<Option<fs::Metadata>, String> {
+    match fs::metadata(path) {
+        Ok(about) => Ok(Some(about)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound && !path.is_symlink() => Ok(None),
+        Err(error) => Err(unreadable(path, &error)),
+    }
+}
+
+/// The file at a path, or all files directly in the folder there, in order. Where nothing is, there are none.
+fn files_at(path: &Path) -> Result<Vec<PathBuf>, String> {
+    match entry(path)? {
+        Some(about) if about.is_dir() => {}
+        other => return Ok(Vec::from_iter(other.map(|_| path.to_owned()))),
+    }
+    let entries = fs::read_dir(path).and_then(|all| {
+        let paths = all.take(MOST_FILES + 1).map(|entry| Ok(entry?.path()));
+        paths.collect::<io::Result<Vec<_>>>()
+    });
+    let mut files = entries.map_err(|error| unreadable(path, &error))?;
+    if files.len() > MOST_FILES {
+        return Err(format!(
+            "{} has more than {MOST_FILES} files",
+            path.display()
+        ));
+    }
+    files.retain(|file| !file.is_dir());
+    files.sort();
+    Ok(files)
 }
 
 /// The files below a folder, by their path from there.
@@ -97,21 +132,25 @@ pub(super) fn database(data: &Path) -> Option<String> {
     Some(u64::from_ne_bytes(identifier).to_string())
 }
 
+/// Whether a folder has a database of PostgreSQL, or the remains of one.
+pub(super) fn has_database(data: &Path) -> Result<bool, String> {
+    let has = |name| entry(&data.join(name)).map(|it| it.is_some());
+    Ok(has("PG_VERSION")? || has("global/pg_control")?)
+}
+
 /// A digest of those among these files, and the files in these folders, whose beginning shows that they have data. It is empty if none has.
-pub(super) fn data_files(paths: &[PathBuf], has_data: fn(&[u8]) -> bool) -> String {
-    let files = paths.iter().flat_map(|path| match path.is_dir() {
-        true => files_below(path, 1, &mut { MOST_FILES }),
-        false => vec![path.clone()],
-    });
-    let states = files.filter_map(|file| {
-        let bytes = beginning(&file).filter(|bytes| has_data(bytes))?;
-        Some(format!(
-            "{}{}",
-            short_digest(&bytes),
-            fs::metadata(&file).ok()?.len()
-        ))
-    });
-    states.collect()
+pub(super) fn data_files(paths: &[PathBuf], has_data: fn(&[u8]) -> bool) -> Result<String, String> {
+    let mut state = String::new();
+    for path in paths {
+        for file in files_at(path)? {
+            let read = beginning(&file).and_then(|it| Ok((it, fs::metadata(&file)?.len())));
+            let (bytes, size) = read.map_err(|error| unreadable(&file, &error))?;
+            if has_data(&bytes) {
+                state += &format!("{}{size}", short_digest(&bytes));
+            }
+        }
+    }
+    Ok(state)
 }
 
 /// The value that PostgreSQL would use for a setting. `config` is its configuration file, unless that is in the data directory.
@@ -120,42 +159,44 @@ pub(super) fn postgresql_setting(
     data: &Path,
     config: Option<&PathBuf>,
     name: &str,
-) -> Option<String> {
+) -> Result<String, String> {
     let mut postgres = Command::new(pg_ctl.with_file_name("postgres"));
     // The server's user can read the environment of this process.
     postgres.env_clear().current_dir("/");
     // With `-C` as its first option, the server only prints the value.
     postgres.args(["-C", name, "-D"]).arg(data);
     postgres.args(config.map(|file| format!("--config-file={}", file.display())));
-    Some(output(&mut postgres).trim().to_owned()).filter(|value| !value.is_empty())
+    Ok(answer(&mut postgres)?.trim().to_owned())
 }
 
 /// DRBD's configuration, as `drbdadm` has understood it. The dump of a single resource would lack the common section.
-pub(super) fn drbd_configuration() -> String {
-    output(Command::new("drbdadm").args(["dump", "all"]))
+/// `file` is its main file, unless that is the usual one.
+pub(super) fn drbd_configuration(file: Option<&PathBuf>) -> Result<String, String> {
+    let mut drbdadm = Command::new("drbdadm");
+    drbdadm.args(file.map(|file| format!("--config-file={}", file.display())));
+    answer(drbdadm.args(["dump", "all"]))
 }
 
-/// What the kernel's NFS server is to export.
-pub(super) fn exports() -> String {
-    let more = files_below(Path::new("/etc/exports.d"), 1, &mut { MOST_FILES });
-    let more = more
-        .into_iter()
-        .filter(|file| file.extension().is_some_and(|e| e == "exports"));
-    let files = [PathBuf::from("/etc/exports")].into_iter().chain(more);
-    files
-        .filter_map(|file| text(&file))
-        .collect::<Vec<_>>()
-        .join("\n")
+/// What the kernel's NFS server is to export. `etc` is the folder with its files.
+pub(super) fn exports(etc: &Path) -> Result<String, String> {
+    let mut more = files_at(&etc.join("exports.d"))?;
+    more.retain(|file| file.extension().is_some_and(|e| e == "exports"));
+    let files = files_at(&etc.join("exports"))?.into_iter().chain(more);
+    let texts = files.map(|file| text(&file));
+    Ok(texts.collect::<Result<Vec<_>, _>>()?.join("\n"))
 }
 
 /// What all nodes see alike if they share this file or disk: the number of the inode, or the UUID of what is on the disk.
-pub(super) fn storage_identity(path: &Path) -> Option<String> {
-    let about = fs::metadata(path).ok()?;
+/// It is empty for a blank disk.
+pub(super) fn storage_identity(path: &Path) -> Result<Option<String>, String> {
+    let Some(about) = entry(path)? else {
+        return Ok(None);
+    };
     if !about.file_type().is_block_device() {
-        return about.is_file().then(|| about.ino().to_string());
+        return Ok(about.is_file().then(|| about.ino().to_string()));
     }
     let tags = ["--probe", "-s", "UUID", "-s", "PTUUID", "-o", "value"];
-    Some(output(Command::new("blkid").args(tags).arg(path)))
+    answer(Command::new("blkid").args(tags).arg(path)).map(Some)
 }
 
 pub(super) fn libvirt_answers(hypervisor: Option<&str>) -> bool {
@@ -245,13 +286,32 @@ fn spellings(file: &Path) -> [PathBuf; 2] {
     [file.to_owned(), other]
 }
 
-/// What a program prints; nothing if it is not installed. The time limit is that of the agent that called us.
+/// What a program prints; nothing if it is not installed.
 fn output(command: &mut Command) -> String {
-    let ended = command.env("LC_ALL", "C").stdin(Stdio::null()).output();
-    ended.map_or_else(
+    run(command).map_or_else(
         |_| String::new(),
         |e| String::from_utf8_lossy(&e.stdout).into_owned(),
     )
+}
+
+/// What a program prints, unless it cannot be run, or fails with nothing but a complaint.
+fn answer(command: &mut Command) -> Result<String, String> {
+    let program = command.get_program().display().to_string();
+    let ended = run(command).map_err(|error| format!("cannot run {program}: {error}"))?;
+    let [text, complaint] = [&ended.stdout, &ended.stderr].map(|it| String::from_utf8_lossy(it));
+    let complaint = Vec::from_iter(complaint.split_whitespace()).join(" ");
+    match ended.status.code() {
+        None => Err(format!("{program} has ended with {}", ended.status)),
+        Some(1..) if text.is_empty() && !complaint.is_empty() => {
+            Err(format!("{program} says: {complaint}"))
+        }
+        Some(_) => Ok(text.into_owned()),
+    }
+}
+
+/// The time limit is that of the agent that called us.
+fn run(command: &mut Command) -> io::Result<Output> {
+    command.env("LC_ALL", "C").stdin(Stdio::null()).output()
 }
 
 #[cfg(test)]
@@ -270,6 +330,34 @@ mod tests {
         let mut entries_left = MOST_ENTRIES;
         assert!(files_below(dir.path(), MOST_LEVELS, &mut entries_left).len() <= MOST_ENTRIES);
         assert_eq!(entries_left, 0);
+    }
+
+    #[test]
+    fn what_cannot_be_read_does_not_pass_for_absent() {
+        let dir = tempfile::tempdir().unwrap();
+        let at = |name| dir.path().join(name);
+        let data = || data_files(&[at("dump.rdb"), at("exports.d")], |_| true);
+        assert_eq!(
+            [data(), exports(dir.path())],
+            [Ok(String::new()), Ok(String::new())]
+        );
+        fs::create_dir(at("exports.d")).unwrap();
+        symlink("unmounted", at("exports.d/lost.exports")).unwrap();
+        for result in [data(), exports(dir.path())] {
+            assert!(result.unwrap_err().contains("lost.exports"));
+        }
+    }
+
+    #[test]
+    fn a_program_that_fails_gives_no_answer() {
+        let of = |script| answer(Command::new("sh").args(["-c", script]));
+        assert_eq!(
+            of("echo no disk >&2; exit 2"),
+            Err("sh says: no disk".to_owned())
+        );
+        assert_eq!(of("exit 2"), Ok(String::new()), "it has found nothing");
+        assert!(of("kill -9 $$").is_err());
+        assert!(answer(&mut Command::new("/nonexistent")).is_err());
     }
 
     #[test]

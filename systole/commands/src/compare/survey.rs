@@ -2,7 +2,7 @@
 
 use super::{
     findings::{self, Finding},
-    inventory::Inventory,
+    inventory::{self, Inventory},
     legacy,
 };
 use crate::{configuration as config, progress::Progress, tasks};
@@ -26,6 +26,8 @@ pub(crate) struct Survey {
     /// The nodes that answered.
     pub(crate) nodes: Vec<String>,
     pub(crate) findings: Vec<Finding>,
+    /// Why no node was asked, if this user may not ask them.
+    pub(crate) denial: Option<Failure>,
 }
 
 /// Compares the nodes for the configured resources, or for `new` ones: a `<configuration>` that is about to be added.
@@ -41,6 +43,7 @@ pub(crate) fn ask(source: &mut Source, new: Option<&Element>) -> Result<Survey, 
                 format!("No node was checked: {}.", denial.text),
                 "to check them, run this as root",
             )],
+            denial: Some(denial),
         }),
         survey => survey,
     }
@@ -48,7 +51,8 @@ pub(crate) fn ask(source: &mut Source, new: Option<&Element>) -> Result<Survey, 
 
 fn of_all_nodes(source: &mut Source, new: Option<&Element>) -> Result<Survey, Failure> {
     client::daemon::require_full_member(source.live()?.config()).map_err(of_daemon)?;
-    let view = View::of_status(&source.document()?, time::now_s());
+    let document = source.document()?;
+    let view = View::of_status(&document, time::now_s());
     let members = view.nodes.iter();
     let online = members.clone().filter(|n| n.online);
     let online: Vec<String> = online.map(|n| n.name.clone()).collect();
@@ -73,9 +77,8 @@ fn of_all_nodes(source: &mut Source, new: Option<&Element>) -> Result<Survey, Fa
     }
     let mut findings = findings::of(&answers);
     let silent = members.filter(|n| !answers.contains_key(&n.name));
-    for node in silent.clone() {
-        let seen = answers.values().flat_map(|inventory| &inventory.databases);
-        findings.extend(seen.filter_map(|it| super::databases::beside_unseen(it, &node.name)));
+    if let Some(new) = new {
+        findings.extend(unseen_data(document, &view, new, &answers));
     }
     findings.extend(silent.map(|n| match outcomes.failed.get(&n.name) {
         Some(reason) => findings::failed(&n.name, reason),
@@ -85,7 +88,33 @@ fn of_all_nodes(source: &mut Source, new: Option<&Element>) -> Result<Survey, Fa
     Ok(Survey {
         nodes: answers.into_keys().collect(),
         findings,
+        denial: None,
     })
+}
+
+/// Finds the nodes whose data a new database would replace, but which have not said what they have. A node with an earlier release
+/// answers without that if it cannot read the server's configuration.
+fn unseen_data(
+    mut document: Element,
+    view: &View,
+    new: &Element,
+    answers: &BTreeMap<String, Inventory>,
+) -> Vec<Finding> {
+    let mut found = Vec::new();
+    if !new.descendants().any(|it| it.name() == "clone") {
+        return found;
+    }
+    config::merge(document.child_or_insert("configuration"), new);
+    for node in view.nodes.iter().map(|it| &it.name) {
+        let answer = answers.get(node);
+        let mut ids = inventory::replacing_data(&document, node, new);
+        ids.retain(|id| !answer.is_some_and(|it| it.accounts_for(id)));
+        found.extend(
+            ids.iter()
+                .map(|id| findings::unseen_data(node, id, answer.is_some())),
+        );
+    }
+    found
 }
 
 /// Returns this node's inventory as JSON: for the resources in `additions`, or if that is empty, for the configured ones.
@@ -137,4 +166,50 @@ pub(crate) fn private_attributes(
     Ok(all
         .map(|(node, name, value)| (node.to_string(), name, value))
         .collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The nodes that keep a new Redis from being added, if alpha and beta give these answers. gamma may not run it.
+    fn objections(folders: [Option<(&str, &str)>; 2]) -> Vec<String> {
+        let document = Element::parse(
+            r#"<cib><configuration><nodes><node id="1" uname="alpha"/><node id="2" uname="beta"/><node id="3" uname="gamma"/></nodes>
+            <resources/><constraints/></configuration><status/></cib>"#,
+        )
+        .unwrap();
+        let new = Element::parse(
+            r#"<configuration><resources><clone id="cache">
+              <meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>
+              <primitive id="server" class="ocf" provider="systole" type="redis"/></clone></resources>
+            <constraints><rsc_location id="ban" rsc="cache" node="gamma" score="-INFINITY"/></constraints></configuration>"#,
+        )
+        .unwrap();
+        let answers = ["alpha", "beta"].into_iter().zip(folders).map(|(node, folder)| {
+            let items = Vec::from_iter(folder.map(|(name, state)| {
+                serde_json::json!({"kind": "Database", "name": name, "required": false, "state": state, "parts": {}, "resources": ["server"]})
+            }));
+            let answer = serde_json::json!({"items": items, "remarks": []});
+            (node.to_owned(), serde_json::from_value(answer).unwrap())
+        });
+        let (answers, view) = (answers.collect(), View::of_status(&document, 0));
+        let mut all = findings::of(&answers);
+        all.extend(unseen_data(document, &view, &new, &answers));
+        all.into_iter()
+            .filter(|it| it.fails)
+            .flat_map(|it| it.nodes)
+            .collect()
+    }
+
+    #[test]
+    fn a_node_that_answers_without_its_data_refuses_a_new_redis() {
+        assert_eq!(objections([Some(("/data", "1")), None]), ["beta"]);
+    }
+
+    #[test]
+    fn data_is_compared_even_if_each_node_has_its_own_folder() {
+        let with = |state| objections([Some(("/one", "1")), Some(("/other", state))]);
+        assert_eq!([with("1").len(), with("2").len()], [0, 2]);
+    }
 }

@@ -86,12 +86,19 @@ impl Add {
         let progress = Progress::begin("Checking the configuration and the fencing");
         let findings = outlook::before(&mut source, &document, &future, mistakes);
         drop(progress);
-        let mut findings = check_nodes(&mut source, findings, &new, report)?;
+        let (mut findings, denial) = check_nodes(&mut source, findings, &new, report)?;
         if findings.iter().any(|finding| finding.fails) && !self.force {
             let text = format!(
                 "{name} was not added: correct the problems above, or add it anyway with --force"
             );
             return Err(Failure::new(exit::CONFIG, text));
+        }
+        if let Some(denial) = denial.filter(|_| !self.force && !self.manner.dry_run) {
+            let text = format!(
+                "{name} was not added, because no node could be checked: {}",
+                denial.text
+            );
+            return Err(Failure::new(denial.code, text));
         }
         if !order.is_agreed(&self.manner, Some(&format!("Add {name}?")), report)? {
             report.line(&format!("{name} was not added (--dry-run)."));
@@ -220,12 +227,14 @@ fn refuse_taken_ids(document: &Element, new: &Element) -> Result<(), Failure> {
     }
 }
 
+/// Returns all findings, and why this user may not check the nodes, if that is so.
 fn check_nodes(
     source: &mut Source,
     mut findings: Vec<Finding>,
     new: &Element,
     report: &mut Report,
-) -> Result<Vec<Finding>, Failure> {
+) -> Result<(Vec<Finding>, Option<Failure>), Failure> {
+    let mut denial = None;
     if source.is_file() {
         report.line("No node was checked, because the configuration is a file.");
     } else {
@@ -240,10 +249,11 @@ fn check_nodes(
             report.line(&format!("Checked on {}{verdict}.", survey.nodes.join(", ")));
         }
         findings.extend(survey.findings);
+        denial = survey.denial;
     }
     findings.sort_by_key(|finding| !finding.fails);
     Finding::tell_all(&findings, report);
-    Ok(findings)
+    Ok((findings, denial))
 }
 
 /// Returns the service once it runs and is at rest.

@@ -32,6 +32,11 @@ fn a_limited_user_can_look_but_gets_no_command_run() {
         0,
         "No node was checked",
     );
+    pair.user(
+        "service add tick --template job --command true --every 1h",
+        4,
+        "tick was not added, because no node could be checked",
+    );
     assert_eq!(pair.state(), before);
     let history = pair.root("history", 0, &format!("its command: {WORK}"));
     assert!(history.contains("games was REFUSED"), "{history}");
