@@ -16,6 +16,7 @@ mod postgresql;
 mod promote;
 mod relations;
 mod remove;
+mod repetition;
 mod server_settings;
 mod set;
 mod settings;

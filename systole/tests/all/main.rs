@@ -13,6 +13,7 @@ mod mistakes;
 mod ocf_runner;
 mod outlook;
 mod place;
+mod released_services;
 mod routed_services;
 mod services;
 mod users_files;

@@ -174,34 +174,6 @@ fn a_wrong_check_adds_nothing() {
 }
 
 #[test]
-fn a_redis_that_an_earlier_release_has_added_is_unchanged() {
-    let place = Place::new();
-    // Otherwise the times would depend on which agents this machine has.
-    let times = ["start", "stop", "promote", "demote", "monitor"]
-        .map(|op| format!(" --op {op}.timeout=2min"));
-    let add = &format!(
-        "service add cache --template redis --address 192.0.2.100 --meta failure-timeout=1min{}",
-        times.concat()
-    );
-    place.expect(&format!("{add} --force"), 0, "ocf:systole:redis");
-    let less_often = [("2s", "4s"), ("1s", "3s")]
-        .iter()
-        .fold(place.cib(), |cib, (new, old)| {
-            let cib = cib.replace(&format!("-monitor-{new}"), &format!("-monitor-{old}"));
-            cib.replace(
-                &format!(r#"interval="{new}""#),
-                &format!(r#"interval="{old}""#),
-            )
-        });
-    let earlier = less_often.replace(r#""systole" type="redis""#, r#""heartbeat" type="redis""#);
-    for released in [less_often, earlier] {
-        assert_ne!(released, place.cib());
-        place.write("cib.xml", &released);
-        place.expect_no_change(add, 0, "cache is unchanged");
-    }
-}
-
-#[test]
 fn a_new_database_keeps_off_remote_nodes_and_an_existing_one_is_unchanged() {
     let place = Place::new();
     let add = "service add cache --template redis --address 192.0.2.100 --force";
@@ -275,7 +247,7 @@ fn secrets_and_rules_are_not_overwritten() {
 }
 
 /// A cluster in a file, on a node that has our agents.
-fn with_agents() -> Place {
+pub(crate) fn with_agents() -> Place {
     let place = Place::new();
     let node = format!(
         "[cluster]\nname = 'shop'\nid = '3f6c1d0a8b7e4c52'\n[node]\nname = 'alpha'\nraft_id = 1\naddresses = ['192.0.2.1']\n\

@@ -3,9 +3,9 @@
 use super::{
     agents, copies,
     list::Service,
-    outline, outlook,
+    outline, outlook, repetition,
     settings::PARAMETERS,
-    template::{self, Edition},
+    template,
     wish::{Template, Wish},
 };
 use crate::{
@@ -18,10 +18,7 @@ use crate::{
     report::Report,
     scope::Scope,
 };
-use cib::{
-    Element,
-    options::resource::{FAILURE_TIMEOUT, TARGET_ROLE},
-};
+use cib::Element;
 use clap::Args;
 use client::{Failure, exit, source::Source, time};
 use diagnosis::explain;
@@ -55,14 +52,8 @@ impl Add {
         let mut source = Source::from_environment()?;
         let (name, template) = self.wish.complete(report)?;
         let document = source.document()?;
-        let make = |edition| template::make(&name, template, &self.wish, &document, edition);
-        let mut new = make(Edition::Present)?;
-        let released = [make(Edition::Previous)?, make(Edition::Earlier)?];
-        let is_never_retried = template::is_never_retried(template, &self.wish);
-        if is_present(&document, &new)
-            || released.iter().any(|it| is_present(&document, it))
-            || is_never_retried && self.differs_only_in_retries(&name, &document, &new)
-        {
+        let mut new = template::make(&name, template, &self.wish, &document)?;
+        if repetition::is_carried_out(&name, &self.wish, &new, &document)? {
             let service = Service::of(&name, &document, &View::of(&document, time::now_s()));
             report.set("service", json!(service));
             report.line(&format!("{name} is unchanged. It {}.", service.state()));
@@ -135,21 +126,6 @@ impl Add {
         Ok(exit::OK)
     }
 
-    /// Earlier releases gave the service a `failure-timeout`, and people are advised to change it. Only one that was asked for counts.
-    fn differs_only_in_retries(&self, name: &str, document: &Element, new: &Element) -> bool {
-        let option = FAILURE_TIMEOUT.name;
-        let mut resources = config::section(document, "resources");
-        let present = resources.find(|resource| resource.id() == Some(name));
-        let present = present.and_then(|resource| config::meta(resource, option));
-        let asked = self.wish.settings.meta(option);
-        let without = |all: &Element| {
-            let mut all = all.clone();
-            config::prune(&mut all, &|e| e.attr("name") == Some(option));
-            all
-        };
-        (asked.is_none() || asked == present) && is_present(&without(document), &without(new))
-    }
-
     /// Names the node whose database a service of our agent for PostgreSQL starts from. Returns whether it is such a service.
     fn choose_data(
         &self,
@@ -194,23 +170,6 @@ impl Add {
         let lines = outline::lines(new).join("\n");
         report.line(&format!("The service {name} consists of:\n{lines}\n"));
     }
-}
-
-/// Whether the configuration already has all of a service as it would be made. That somebody has stopped or started it is no difference.
-fn is_present(document: &Element, new: &Element) -> bool {
-    let plain = |element: &Element| {
-        let mut element = element.clone();
-        config::prune(&mut element, &|e| e.attr("name") == Some(TARGET_ROLE.name));
-        element.retain_children(|set| set.children().next().is_some());
-        element
-    };
-    new.children().all(|section| {
-        let is_due = |it: &&Element| !it.id().is_some_and(|id| id.ends_with(template::ON_MEMBERS));
-        section.children().filter(is_due).all(|wanted| {
-            let mut present = config::section(document, section.name());
-            present.any(|element| element.id() == wanted.id() && plain(element) == plain(wanted))
-        })
-    })
 }
 
 fn refuse_taken_ids(document: &Element, new: &Element) -> Result<(), Failure> {

@@ -2,7 +2,7 @@
 
 use super::{
     settings::{self, META, PARAMETERS},
-    template::{self, Edition},
+    template,
     wish::{Template, Wish},
 };
 use crate::configuration::{self as config, ADDRESS_AGENT};
@@ -40,7 +40,7 @@ impl Assembly<'_> {
         let nodes = nodes.fold(Element::new("nodes"), Element::with_child);
         let document =
             Element::new("cib").with_child(Element::new("configuration").with_child(nodes));
-        let mut new = template::make(self.name, template, &wish, &document, Edition::Present)?;
+        let mut new = template::make(self.name, template, &wish, &document)?;
         for (name, value) in &self.meta {
             settings::put(&mut new, self.name, META, name, Some(value))?;
         }

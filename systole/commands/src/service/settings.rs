@@ -23,12 +23,6 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// The value that was given for a meta attribute.
-    pub(super) fn meta(&self, name: &str) -> Option<&str> {
-        let given = self.meta.iter().rfind(|(known, _)| known == name);
-        given.map(|(_, value)| value.as_str())
-    }
-
     /// Changes the resource with this id.
     pub(super) fn apply(&self, configuration: &mut Element, id: &str) -> Result<(), Failure> {
         for (name, value) in &self.meta {

@@ -12,10 +12,12 @@ mod routed;
 mod vm;
 mod web;
 
-pub(super) use postgresql::postgresql_primitive;
+pub(super) use postgresql::{NODE_LIST, postgresql_primitive};
+pub(super) use redis::WAIT_FOR_LAST_PRIMARY;
 pub(super) use routed::{SERVERS, servers_of};
 
 use super::{
+    outline,
     relations::{Dependent, colocation},
     wish::{Template, Wish},
 };
@@ -42,18 +44,8 @@ const PROMOTABLE: [(&str, &str); 2] = [("promotable", "true"), ("notify", "true"
 /// The end of the id of the address that leads readers to a standby.
 pub(super) const READ_ADDRESS: &str = "read-address";
 
-/// The end of the id of the constraint that keeps a database off remote nodes. Services of earlier releases lack it.
+/// The end of the id of the constraint that keeps a database off remote nodes.
 pub(super) const ON_MEMBERS: &str = "-only-on-members";
-
-/// Which form of the templates is meant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Edition {
-    Present,
-    /// That of release 0.4.0, which monitors Redis less often. It is only compared with existing services.
-    Previous,
-    /// That of release 0.3.0, in which no agent watches for hangs, and crashes move nothing. It is only compared with existing services.
-    Earlier,
-}
 
 /// Returns the `<configuration>` to add to `document`.
 ///
@@ -64,14 +56,12 @@ pub(super) fn make(
     template: Template,
     wish: &Wish,
     document: &Element,
-    edition: Edition,
 ) -> Result<Element, Failure> {
     let maker = Maker {
         name,
         template,
         wish,
         document,
-        edition,
         view: View::of_status(document, time::now_s()),
     };
     routed::check(&maker)?;
@@ -108,7 +98,7 @@ pub(super) fn make(
 
 /// Whether a failed copy waits for a person. An unknown agent may offer it for promotion as soon as it runs, whatever it lacks.
 /// Those of the other templates keep track of which copies are current.
-pub(super) fn is_never_retried(template: Template, wish: &Wish) -> bool {
+fn is_never_retried(template: Template, wish: &Wish) -> bool {
     template == Template::Agents && wish.promotable
 }
 
@@ -127,7 +117,6 @@ struct Maker<'m> {
     template: Template,
     wish: &'m Wish,
     document: &'m Element,
-    edition: Edition,
     view: View,
 }
 
@@ -135,6 +124,18 @@ struct Maker<'m> {
 impl Maker<'_> {
     fn config_or<'c>(&'c self, usual: &'c str) -> &'c str {
         self.wish.config.as_deref().unwrap_or(usual)
+    }
+
+    /// The server that the service already has, if it exists.
+    fn existing_server(&self) -> Option<&Element> {
+        let resources = self.document.child("configuration")?.child("resources")?;
+        resources.find_id(&self.id("server"))
+    }
+
+    /// Whether the service exists with this agent, which earlier releases chose for it.
+    fn has_agent(&self, agent: &str) -> bool {
+        self.existing_server()
+            .is_some_and(|it| outline::agent(it) == agent)
     }
 
     /// The parts `address`, `address-2` and so on.
@@ -246,8 +247,7 @@ impl Maker<'_> {
     /// had its turn, or two nodes on which the start hangs could hand the service back and forth.
     fn failure_timeout_s(&self, resource: &Element) -> u64 {
         // One crash bars Redis from a node, which may be the only one with its data.
-        let is_redis = self.template == Template::Redis && resource.name() == "clone";
-        if is_redis && self.edition == Edition::Present {
+        if self.template == Template::Redis && resource.name() == "clone" {
             return FAILURE_TIMEOUT_S;
         }
         let operations = resource.descendants().filter(|e| e.name() == "op");
@@ -265,8 +265,7 @@ impl Maker<'_> {
     /// A default of the cluster takes precedence.
     fn placement(&self) -> Vec<(&'static str, &'static str)> {
         // A failed run of a job is no crash. Only DRBD's agent knows which node has the current data.
-        let moves = self.edition != Edition::Earlier
-            && !matches!(self.template, Template::Job | Template::Drbd);
+        let moves = !matches!(self.template, Template::Job | Template::Drbd);
         let mut meta = vec![(RESOURCE_STICKINESS.name, "100")];
         meta.extend(moves.then_some((MOVE_AFTER_FAILURES.name, "3")));
         meta.retain(|(name, _)| !config::has_default(self.document, name));
@@ -302,14 +301,7 @@ mod tests {
         );
         let mut wish = Wish::default();
         wish.unit = Some("backup".to_owned());
-        let made = make(
-            "job",
-            Template::Job,
-            &wish,
-            &Element::parse(&xml).unwrap(),
-            Edition::Present,
-        )
-        .unwrap();
+        let made = make("job", Template::Job, &wish, &Element::parse(&xml).unwrap()).unwrap();
         let mut all = made.descendants();
         let pair = all.find(|e| e.attr("name") == Some(FAILURE_TIMEOUT.name))?;
         pair.attr("value").map(str::to_owned)
@@ -321,7 +313,7 @@ mod tests {
         (wish.config, wish.live) = (Some("/etc/vm.xml".to_owned()), true);
         wish.guest = Some("inside=192.0.2.50".to_owned());
         let document = cib::edit::empty_document();
-        let made = make("vm", Template::Vm, &wish, &document, Edition::Present).unwrap();
+        let made = make("vm", Template::Vm, &wish, &document).unwrap();
         let ids = Vec::from_iter(made.descendants().filter_map(Element::id));
         assert_eq!(
             ids.len(),
@@ -348,14 +340,7 @@ mod tests {
 
     fn timeout_of_database(template: Template, xml: &str) -> String {
         let document = Element::parse(xml).unwrap();
-        let made = make(
-            "db",
-            template,
-            &Wish::default(),
-            &document,
-            Edition::Present,
-        )
-        .unwrap();
+        let made = make("db", template, &Wish::default(), &document).unwrap();
         let mut all = made.descendants();
         let pair = all.find(|e| e.attr("name") == Some(FAILURE_TIMEOUT.name));
         pair.unwrap().attr("value").unwrap().to_owned()

@@ -189,6 +189,12 @@ impl Wish {
         }
     }
 
+    /// Whether it gives a value for this parameter of some agent.
+    pub(super) fn names_parameter(&self, name: &str) -> bool {
+        let mut of_agents = self.agent.iter().filter_map(|word| word.split_once('='));
+        self.parameter.iter().any(|it| it.0 == name) || of_agents.any(|it| it.0 == name)
+    }
+
     fn contradiction(&self) -> Option<&'static str> {
         match (self.hetzner.is_some(), self.address.is_empty()) {
             (true, true) => Some("--hetzner needs an --address"),

@@ -1,6 +1,6 @@
 //! The template `postgresql`: a primary with standbys, and addresses for writers and for readers.
 
-use super::{Edition, Made, Maker, Part, READ_ADDRESS, part::ip_and_bits};
+use super::{Made, Maker, Part, READ_ADDRESS, part::ip_and_bits};
 use crate::{
     configuration as config, pgsql,
     service::{postgresql::Layout, relations::order},
@@ -11,6 +11,8 @@ use ocf_agents::{hang, postgresql};
 use scheduler::view::NodeKind;
 use std::path::Path;
 
+/// The parameter of Debian's agent with the names of all members.
+pub(in crate::service) const NODE_LIST: &str = "node_list";
 /// Makes a standby notice within seconds that its primary is gone.
 const KEEPALIVES: &str =
     "connect_timeout=2 keepalives_idle=2 keepalives_interval=1 keepalives_count=3";
@@ -60,14 +62,12 @@ impl Maker<'_> {
                 .with("pgdata", &layout.data)
                 .with_any("config", config)
         };
-        if self.needs_pgsql() {
+        if self.needs_pgsql() || self.keeps_pgsql() {
             let server = self.pgsql(server(Part::new("server", pgsql::AGENT)), &layout);
             return Ok(self.replicated(&server, self.addresses(), &[]));
         }
-        let hang_timeout =
-            (self.edition != Edition::Earlier).then(|| format!("{}s", hang::USUAL_TIMEOUT_S));
         let server = server(Part::postgresql())
-            .with_any(hang::TIMEOUT, hang_timeout.as_deref())
+            .with(hang::TIMEOUT, &format!("{}s", hang::USUAL_TIMEOUT_S))
             .with_any("logfile", layout.log.as_deref())
             .with_any("without_standby", self.wish.without_standby.as_deref())
             .with_any(
@@ -117,6 +117,13 @@ impl Maker<'_> {
         given.any(|(name, _)| !has(postgresql::AGENT, name) && has(pgsql::AGENT, name))
     }
 
+    /// Whether the service exists with Debian's agent, and no option was given that only ours has.
+    fn keeps_pgsql(&self) -> bool {
+        let wish = self.wish;
+        let options = [&wish.from, &wish.without_standby, &wish.read_address];
+        self.has_agent(pgsql::AGENT) && options.iter().all(|it| it.is_none())
+    }
+
     fn pgsql(&self, server: Part, layout: &Layout) -> Part {
         let data = Path::new(&layout.data);
         let members = self
@@ -130,7 +137,7 @@ impl Maker<'_> {
             .with("logfile", &data.with_file_name("log").to_string_lossy())
             .with("socketdir", "/run/postgresql")
             .with("rep_mode", "sync")
-            .with("node_list", &nodes.join(" "))
+            .with(NODE_LIST, &nodes.join(" "))
             .with_any(
                 "master_ip",
                 self.wish.address.first().map(|it| ip_and_bits(it).0),

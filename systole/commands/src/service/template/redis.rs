@@ -1,10 +1,12 @@
 //! The template `redis`: a primary with replicas, and addresses that follow it.
 
-use super::{Edition, Made, Maker, Part};
+use super::{Made, Maker, Part};
 use crate::configuration as config;
 use cib::options::resource::MIGRATION_THRESHOLD;
 use ocf_agents::redis;
 
+/// The parameter with which only the last primary is promoted once all copies have stopped.
+pub(in crate::service) const WAIT_FOR_LAST_PRIMARY: &str = "wait_last_known_master";
 /// A replica takes over at once, without waiting for a killed primary to load its data again.
 const NO_RESTART_IN_PLACE: (&str, &str) = (MIGRATION_THRESHOLD.name, "1");
 /// A crash, and a replica that no longer follows, are noticed by the next monitor of the primary.
@@ -22,29 +24,27 @@ pub(super) fn make(maker: &Maker<'_>) -> Made {
 impl Maker<'_> {
     /// A restart can make Redis forget its position. So once all have stopped, only the last primary is known to have every write.
     fn redis(&self) -> Part {
-        let agent = match self.edition {
-            Edition::Present | Edition::Previous => redis::AGENT,
-            Edition::Earlier => redis::INNER_AGENT,
+        let agent = match self.has_agent(redis::INNER_AGENT) {
+            true => redis::INNER_AGENT,
+            false => redis::AGENT,
         };
-        let mut server = Part {
+        let server = Part {
+            intervals: INTERVALS.map(str::to_owned),
             notify_timeout_s: Some(REDIS_NOTIFY_S),
             ..Part::new("server", agent)
         };
-        if self.edition == Edition::Present {
-            server.intervals = INTERVALS.map(str::to_owned);
-        }
         server
             .with("config", self.config_or("/etc/redis/redis.conf"))
-            .with("wait_last_known_master", "true")
+            .with(WAIT_FOR_LAST_PRIMARY, "true")
             .with_any("rundir", self.redis_folder().as_deref())
             .with_all(self.wish)
     }
 
     /// The folder for the socket and the pid file of a Redis that is not the first. A service that exists keeps what it has.
     fn redis_folder(&self) -> Option<String> {
-        let (folder, id) = (format!("/run/redis-{}", self.name), self.id("server"));
+        let folder = format!("/run/redis-{}", self.name);
         let all = || config::section(self.document, "resources").flat_map(config::with_descendants);
-        let is_needed = match all().find(|it| it.id() == Some(&id)) {
+        let is_needed = match self.existing_server() {
             Some(own) => config::parameter(own, "rundir") == Some(&folder),
             None => all().any(|it| it.attr("type") == Some(config::agent_parts(redis::AGENT).2)),
         };

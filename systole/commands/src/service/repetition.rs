@@ -1,0 +1,165 @@
+//! Tells whether a request of `systole service add` has been carried out before, by this release or an earlier one.
+//!
+//! The service must be what its template makes today, except for values that the request does not name and that the template
+//! *works out* or has *added* since its first release. Whoever changes a template enters the new value in one of these two lists.
+
+use super::{
+    check,
+    settings::{META, PARAMETERS},
+    template::{NODE_LIST, ON_MEMBERS, WAIT_FOR_LAST_PRIMARY},
+    wish::Wish,
+};
+use crate::configuration as config;
+use cib::{
+    Element,
+    options::resource::{
+        FAILURE_TIMEOUT, MIGRATION_THRESHOLD, MOVE_AFTER_FAILURES, RESOURCE_STICKINESS, TARGET_ROLE,
+    },
+};
+use client::Failure;
+use ocf_agents::{check::settings::RETRY_AFTER, hang};
+use std::collections::BTreeMap;
+
+/// These depend on the size of the cluster, on what the installed agents recommend, or on the release. They may have any value.
+const WORKED_OUT: [(Kind, &str); 4] = [
+    (Kind::Meta, FAILURE_TIMEOUT.name),
+    (Kind::Operation, "timeout"),
+    (Kind::Operation, "interval"),
+    (Kind::Parameter, NODE_LIST),
+];
+
+/// Earlier releases did not set these, or a default of the cluster took their place. They may be missing.
+const ADDED: [(Kind, &str); 6] = [
+    (Kind::Meta, MIGRATION_THRESHOLD.name),
+    (Kind::Meta, MOVE_AFTER_FAILURES.name),
+    (Kind::Meta, RESOURCE_STICKINESS.name),
+    (Kind::Parameter, hang::TIMEOUT),
+    (Kind::Parameter, RETRY_AFTER),
+    (Kind::Parameter, WAIT_FOR_LAST_PRIMARY),
+];
+
+/// Whether `document` has the service `name` as `wish` asks for it. `new` is what the template has made of that wish.
+/// That somebody has stopped or started the service is no difference.
+///
+/// # Errors
+/// The options of the wish do not apply to `new`.
+pub(super) fn is_carried_out(
+    name: &str,
+    wish: &Wish,
+    new: &Element,
+    document: &Element,
+) -> Result<bool, Failure> {
+    let made = |section| new.children_named(section).flat_map(Element::children);
+    let existing = |section, wanted: &Element| {
+        config::section(document, section).find(|it| it.id() == wanted.id())
+    };
+    let has_constraints = made("constraints").all(|wanted| match existing("constraints", wanted) {
+        Some(present) => present == wanted,
+        None => wanted.id() == Some(&format!("{name}{ON_MEMBERS}")),
+    });
+
+    let bare = with_only_options(name, wish, new)?;
+    let options = Values::of(bare.children_named("resources").flat_map(Element::children));
+    let check = check::id(name);
+    let is_named = |key: &Key| match key.kind {
+        Kind::Parameter => wish.names_parameter(key.name),
+        Kind::Operation if key.resource == check => key.name == "interval",
+        _ => options.0.contains_key(key),
+    };
+    let wanted = Values::of(made("resources"));
+    let present = Values::of(made("resources").filter_map(|it| existing("resources", it)));
+    let has_resources = wanted.0.keys().chain(present.0.keys()).all(|key| {
+        let (wanted, present) = (wanted.0.get(key), present.0.get(key));
+        let is_in = |list: &[_]| list.contains(&(key.kind, key.name));
+        // The cluster may have got its default after the service was added.
+        let is_left_to_default = wanted.is_none() && config::has_default(document, key.name);
+        let is_free =
+            is_in(&WORKED_OUT) || is_in(&ADDED) && (present.is_none() || is_left_to_default);
+        wanted == present || is_in(&[(Kind::Meta, TARGET_ROLE.name)]) || is_free && !is_named(key)
+    });
+    Ok(has_constraints && has_resources)
+}
+
+/// The service with only those meta attributes and times that `--meta` and `--op` give it.
+fn with_only_options(name: &str, wish: &Wish, new: &Element) -> Result<Element, Failure> {
+    fn strip(element: &mut Element) {
+        element.retain_children(|child| child.name() != META);
+        element.retain_attrs(|name, _| !WORKED_OUT.contains(&(Kind::Operation, name)));
+        element.children_mut().for_each(strip);
+    }
+    let mut bare = new.clone();
+    strip(&mut bare);
+    wish.settings.apply(&mut bare, name)?;
+    Ok(bare)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    /// The resource's element, its agent, its members in their order, and whatever else it has.
+    Structure,
+    Meta,
+    Parameter,
+    Operation,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Key<'e> {
+    resource: &'e str,
+    kind: Kind,
+    /// The action and the role of an operation. Its id would not do, because that contains the interval.
+    operation: [Option<&'e str>; 2],
+    name: &'e str,
+}
+
+/// All that some resources say, whatever the order and the ids of their pairs and operations.
+#[derive(Default)]
+struct Values<'e>(BTreeMap<Key<'e>, Vec<&'e str>>);
+
+impl<'e> Values<'e> {
+    fn of(resources: impl Iterator<Item = &'e Element>) -> Self {
+        let mut values = Self::default();
+        resources.for_each(|it| values.add_resource(it));
+        values
+    }
+
+    fn add_resource(&mut self, resource: &'e Element) {
+        let id = resource.id().unwrap_or_default();
+        let mut add = |kind, operation, (name, value)| {
+            let key = Key {
+                resource: id,
+                kind,
+                operation,
+                name,
+            };
+            self.0.entry(key).or_default().push(value);
+        };
+        let identity = |it: &'e Element| (it.name(), it.id().unwrap_or_default());
+        for pair in resource.attrs().chain([identity(resource)]) {
+            add(Kind::Structure, [None; 2], pair);
+        }
+        let inner = resource.children().flat_map(|child| {
+            let is_set = [META, PARAMETERS, "operations"].contains(&child.name());
+            match is_set && child.attr("id-ref").is_none() {
+                true => Vec::from_iter(child.children().map(|it| (child.name(), it))),
+                false => vec![(resource.name(), child)],
+            }
+        });
+        for (parent, it) in inner {
+            match (parent, it.attr("name").zip(it.attr("value"))) {
+                (META, Some(pair)) => add(Kind::Meta, [None; 2], pair),
+                (PARAMETERS, Some(pair)) => add(Kind::Parameter, [None; 2], pair),
+                ("operations", _) => {
+                    let options = it.attrs().filter(|(name, _)| *name != "id");
+                    for pair in options.chain(it.children().map(identity)) {
+                        add(Kind::Operation, [it.attr("name"), it.attr("role")], pair);
+                    }
+                }
+                _ => add(Kind::Structure, [None; 2], identity(it)),
+            }
+        }
+        let members = resource
+            .children()
+            .filter(|it| ["primitive", "group"].contains(&it.name()));
+        members.for_each(|it| self.add_resource(it));
+    }
+}

@@ -1,0 +1,152 @@
+//! Repeats the requests of `systole service add` on what each release has made of them. `tests/services` has those services.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+use crate::{place::Place, services::with_agents};
+use std::{collections::BTreeSet, fs, path::Path};
+
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/services");
+const RELEASES: &str = include_str!("../../../crmd/releases/list");
+const REQUESTS: &str = include_str!("../services/requests.txt");
+const CLUSTER: &str = include_str!("../services/cluster.xml");
+
+/// Each request that a release could carry out, with the resources and constraints that it has added.
+fn services_of(release: &str) -> Vec<(String, String)> {
+    let file = Path::new(FOLDER).join(format!("releases/{release}.txt"));
+    let text = fs::read_to_string(file)
+        .unwrap_or_else(|error| panic!("{release}: {error}: see {FOLDER}/README.md"));
+    let entries = text
+        .split("$ ")
+        .skip(1)
+        .map(|it| it.split_once('\n').unwrap());
+    entries
+        .map(|(request, xml)| (request.to_owned(), xml.to_owned()))
+        .collect()
+}
+
+fn cluster() -> Place {
+    let place = with_agents();
+    place.write("cib.xml", CLUSTER);
+    place
+}
+
+fn cluster_with(service: &str) -> Place {
+    let place = cluster();
+    let mut document = cib::Element::parse(CLUSTER).unwrap();
+    let configuration = document.child_or_insert("configuration");
+    for section in cib::Element::parse(service).unwrap().children() {
+        let into = configuration.child_or_insert(section.name());
+        section.children().for_each(|it| into.push(it.clone()));
+    }
+    place.write("cib.xml", &document.to_xml());
+    place
+}
+
+/// The service that a release has made for the first request that has these words, and that request.
+fn released(release: &str, words: &str) -> (Place, String) {
+    let mut all = services_of(release).into_iter();
+    let (request, xml) = all.find(|it| it.0.contains(words)).unwrap();
+    (cluster_with(&xml), request)
+}
+
+#[test]
+fn what_any_release_has_added_is_unchanged() {
+    let files = fs::read_dir(Path::new(FOLDER).join("releases")).unwrap();
+    let stored = files.map(|it| {
+        it.unwrap()
+            .path()
+            .file_stem()
+            .unwrap()
+            .display()
+            .to_string()
+    });
+    // The first release had no services.
+    let listed = RELEASES.lines().skip(1).map(str::to_owned);
+    let mut refused = Vec::new();
+    for release in BTreeSet::from_iter(listed.chain(stored)) {
+        let services = services_of(&release);
+        assert!(!services.is_empty(), "{release}");
+        for (request, xml) in services {
+            let place = cluster_with(&xml);
+            let (before, answer) = (place.cib(), place.run(&request, &[]));
+            let is_unchanged = answer.out.contains("new is unchanged") && place.cib() == before;
+            if answer.code != Some(0) || !is_unchanged {
+                refused.push(format!("{release}: {request}: {}", answer.err));
+            }
+        }
+    }
+    assert!(refused.is_empty(), "{}", refused.join("\n"));
+}
+
+#[test]
+fn the_requests_cover_every_template() {
+    let said = cluster().run("service add new --template none", &[]).err;
+    let (_, templates) = said.split_once("possible values: ").unwrap();
+    for template in templates.split_once(']').unwrap().0.split(", ") {
+        assert!(
+            REQUESTS.contains(&format!("--template {template} ")),
+            "{template}"
+        );
+    }
+}
+
+#[test]
+fn another_request_for_a_released_service_is_refused() {
+    for (release, words, other) in [
+        ("60233f9a", "--check 80", "--check 81"),
+        ("60233f9a", "--check 80", "--check 80 --check-interval 5s"),
+        ("60233f9a", "--check 80", ""),
+        ("60233f9a", "--check-interval 5s", ""),
+        (
+            "60233f9a",
+            "--op stop.timeout=5min",
+            "--op stop.timeout=6min",
+        ),
+        ("60233f9a", "--meta migration-threshold=3", ""),
+        ("60233f9a", "--with base", "--apart-from base"),
+        ("60233f9a", "-p force_stop=true", ""),
+        (
+            "60233f9a",
+            "systemd:a --agent systemd:b",
+            "systemd:b --agent systemd:a",
+        ),
+        ("60233f9a", "redis", "redis --op monitor.interval=2s"),
+        ("60233f9a", "redis", "redis --meta failure-timeout=1h"),
+        ("dac8b092", "postgresql", "postgresql -p hang_timeout=6s"),
+        ("dac8b092", "--unit nginx", "--unit nginx --check 80"),
+        ("adaabdcb", "redis", "redis --meta migration-threshold=1"),
+        (
+            "adaabdcb",
+            "postgresql",
+            "postgresql --without-standby wait",
+        ),
+    ] {
+        let (place, request) = released(release, words);
+        place.expect_no_change(&request.replacen(words, other, 1), 108, "already has");
+    }
+}
+
+#[test]
+fn a_request_can_be_repeated_after_the_steps_that_follow_an_upgrade() {
+    for (release, words, step) in [
+        ("60233f9a", "--check 80", "new-check retry_after=30s"),
+        ("dac8b092", "postgresql", "new hang_timeout=6s"),
+    ] {
+        let (place, request) = released(release, words);
+        place.expect(&format!("service set {step} --force"), 0, "");
+        place.expect_no_change(&request, 0, "new is unchanged");
+    }
+}
+
+#[test]
+fn a_request_can_be_repeated_in_a_cluster_with_more_nodes_and_new_defaults() {
+    let (place, request) = released("4e8fc1dc", "--check 80");
+    let node = r#"<node id="4" uname="delta"/></nodes>"#;
+    place.write("cib.xml", &place.cib().replace("</nodes>", node));
+    place.expect(
+        "crm_attribute -t rsc_defaults -n resource-stickiness -v 5",
+        0,
+        "",
+    );
+    place.expect_no_change(&request, 0, "new is unchanged");
+}
