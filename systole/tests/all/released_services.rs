@@ -142,11 +142,8 @@ fn a_request_can_be_repeated_after_the_steps_that_follow_an_upgrade() {
 fn a_request_can_be_repeated_in_a_cluster_with_more_nodes_and_new_defaults() {
     let (place, request) = released("4e8fc1dc", "--check 80");
     let node = r#"<node id="4" uname="delta"/></nodes>"#;
-    place.write("cib.xml", &place.cib().replace("</nodes>", node));
-    place.expect(
-        "crm_attribute -t rsc_defaults -n resource-stickiness -v 5",
-        0,
-        "",
-    );
+    let default = r#"<rsc_defaults><meta_attributes id="all"><nvpair id="all-stay" name="resource-stickiness" value="5"/></meta_attributes></rsc_defaults></configuration>"#;
+    let grown = place.cib().replace("</nodes>", node);
+    place.write("cib.xml", &grown.replace("</configuration>", default));
     place.expect_no_change(&request, 0, "new is unchanged");
 }

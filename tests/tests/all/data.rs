@@ -115,14 +115,10 @@ impl Redis {
     }
 
     fn on(cluster: Cluster, settings: &str, options: &str) -> Self {
-        let redis = Self::added(cluster, settings, options);
+        let server = Self::install(&cluster, settings);
+        let redis = Self(Site::add(cluster, &format!("{server} {options}")));
         redis.wait_for_replicas(2);
         redis
-    }
-
-    fn added(cluster: Cluster, settings: &str, options: &str) -> Self {
-        let server = Self::install(&cluster, settings);
-        Self(Site::add(cluster, &format!("{server} {options}")))
     }
 
     /// Gives every node the server, and returns the options of `service add` for it.

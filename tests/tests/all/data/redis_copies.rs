@@ -155,16 +155,30 @@ fn a_replica_takes_over_after_an_orderly_stop_or_if_the_primary_has_lost_its_dis
 #[test]
 #[ignore = "needs a lab"]
 fn a_replica_that_an_interrupted_copy_has_emptied_does_not_empty_the_primary() {
-    let settings = "repl-diskless-load on-empty-db\nreplica-read-only no\nrepl-backlog-size 16kb\nrdbcompression no";
-    let options = "--meta clone-max=2 --meta failure-timeout=5s";
-    let Some(cluster) = super::Site::empty("Redis with an emptied replica", NEEDED_BY_REDIS) else {
+    let settings = [
+        "repl-diskless-load on-empty-db",
+        "replica-read-only no",
+        "repl-backlog-size 16kb",
+        "rdbcompression no",
+        "loading-process-events-interval-bytes 1024",
+    ];
+    let options = "--meta failure-timeout=3s";
+    let Some(redis) = Redis::up(
+        "Redis with an emptied replica",
+        &settings.join("\n"),
+        options,
+    ) else {
         return;
     };
-    let redis = Redis::added(cluster, settings, options);
-    redis.wait_for_replicas(1);
     let (site, first) = (&redis.0, redis.0.primary());
-    let is_replica = |node: &&str| *node != first && redis.runs_on(node);
-    let replica = NODES.into_iter().find(is_replica).unwrap();
+    let replica = other(first);
+    for node in NODES
+        .into_iter()
+        .filter(|it| ![first, replica].contains(it))
+    {
+        site.cluster.run(&format!("crm_standby -N {node} -v on"));
+    }
+    redis.wait_for_replicas(1);
     redis.write(1..=100, 1);
     assert_eq!(redis.ask("save"), "OK");
     redis.write(101..=101, 1);
