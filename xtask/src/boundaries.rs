@@ -1,6 +1,9 @@
 //! Which crates may depend on which.
 
-use crate::{run::cargo, tally::Tally};
+use crate::{
+    run::{self, cargo},
+    tally::Tally,
+};
 
 /// Crates that make decisions. They must be pure, so that a simulated run behaves like a real one.
 const CORES: &[&str] = &["cib", "scheduler", "crmd-core", "stonithd-core"];
@@ -81,20 +84,9 @@ fn is_breakable(selection: &[&str], core: &str) -> Option<bool> {
     known.then(|| tree.contains("\"breakages\""))
 }
 
-/// Returns whether a crate depends on another, directly or not, or `None` if cargo failed.
+/// Returns whether a crate depends on another, directly or not, or `None` if cargo failed. What only its tests use does not count.
 fn depends(from: &str, on: &str) -> Option<bool> {
-    let args = [
-        "tree", "--locked", "-p", from, "-i", on, "-e", "normal", "--depth", "0",
-    ];
-    let answer = cargo(&args).output().ok()?;
-    let said = String::from_utf8_lossy(&answer.stderr).into_owned();
-    if answer.status.success() {
-        // The crate is in the workspace, but `from` does not depend on it: cargo prints only a warning.
-        return Some(!answer.stdout.is_empty());
-    }
-    // `from` depends on several versions of it.
-    if said.contains("is ambiguous") {
-        return Some(true);
-    }
-    said.contains("did not match any packages").then_some(false)
+    let mut tree = cargo(&["tree", "--locked", "-e", "normal", "--prefix", "none"]);
+    let tree = run::output(tree.args(["-p", from])).ok()?;
+    Some(tree.lines().any(|line| line.split(' ').next() == Some(on)))
 }
