@@ -635,6 +635,10 @@ fn a_service_of_debians_agent_is_warned_of_and_converted() {
     database.wait_for_standbys(2);
     database.assert_nothing_is_lost();
     database.service("move db --clear");
+    WAIT.until("the copy that could not start is no longer held", || {
+        let constraints = database.site.cluster.run("cibadmin -Q -o constraints");
+        !constraints.contains("systole-old-copies")
+    });
     database.service(&format!("move db {first}"));
     database.wait_for_standbys(2);
     database.assert_nothing_is_lost();
