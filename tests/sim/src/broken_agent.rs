@@ -283,23 +283,27 @@ mod tests {
         run_with_broken_agent(seed, schedule, &manner).violation
     }
 
-    /// Hides from the scheduler when the failures happened, so that it knows of no pause.
-    fn forget_times(element: &mut Element) {
-        let is_time = |name: &str| name.starts_with("last-failure-");
-        element.retain_children(|it| !it.attr("name").is_some_and(is_time));
-        element.children_mut().for_each(forget_times);
+    /// Removes the options and attributes whose names begin so.
+    fn hide(element: &mut Element, beginnings: &[&str]) {
+        let is_hidden = |name: &str| beginnings.iter().any(|it| name.starts_with(it));
+        element.retain_children(|it| !it.attr("name").is_some_and(is_hidden));
+        element.children_mut().for_each(|it| hide(it, beginnings));
     }
 
     #[test]
     fn a_promotion_that_always_fails_loops_only_without_pauses() {
         assert_eq!(DEFECTS[0], ("db", "promote"));
-        assert_eq!(violation(0, &scheduler::schedule_with_causes), None);
-        let without_pauses = |cib: &Element, now_s, memory: &mut scheduler::Memory| {
-            let mut cib = cib.clone();
-            forget_times(&mut cib);
-            scheduler::schedule_with_causes(&cib, now_s, memory)
+        let checker_without = |hidden: &[&str]| {
+            let schedule = |cib: &Element, now_s, memory: &mut scheduler::Memory| {
+                let mut cib = cib.clone();
+                hide(&mut cib, hidden);
+                scheduler::schedule_with_causes(&cib, now_s, memory)
+            };
+            violation(0, &schedule).map(|it| it.checker)
         };
-        let checker = violation(0, &without_pauses).map(|it| it.checker);
+        // A threshold would end the loop too. Without the times of the failures, the scheduler knows of no pause.
+        assert_eq!(checker_without(&["migration-threshold"]), None);
+        let checker = checker_without(&["migration-threshold", "last-failure-"]);
         assert_eq!(checker, Some(rest::NAME));
     }
 }
