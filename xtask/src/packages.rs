@@ -24,6 +24,7 @@ pub const TOOLS: &[&str] = &[
     "iproute2",
     "iputils-ping",
     "keepalived",
+    "kmod",
     "libnfs-utils",
     "libxml2-utils",
     "nfs-ganesha",

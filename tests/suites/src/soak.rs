@@ -20,7 +20,6 @@ const SERVERS_AND_PEERS: &[&str] = &[
     "corosync",
     "crmsh",
     "debootstrap",
-    "kmod",
     "openssh-server",
     "pacemaker",
     "pacemaker-cli-utils",
