@@ -13,12 +13,19 @@ const OUTAGES: &str =
 
 /// Series that begin with seed 1, so that the verdict on a commit can be repeated.
 const FIXED: [(&str, &str); 6] = [
-    ("sim", "--runs 200"),
+    ("sim", "--runs 100"),
     ("sim", "--runs 16 --broken-agent"),
     ("sim", "--runs 16 --twist SlowOperations"),
-    ("sim-shell", "--runs 4"),
-    ("sim-shell", "--runs 2 --twice"),
+    ("sim-shell", "--runs 2"),
+    ("sim-shell", "--runs 1 --twice"),
     ("sim-shell", "--runs 1 --damage"),
+];
+
+/// Series by which `--full` continues those.
+const FURTHER: [(&str, &str); 3] = [
+    ("sim", "--runs 100 --seed 101"),
+    ("sim-shell", "--runs 2 --seed 3"),
+    ("sim-shell", "--runs 1 --seed 2 --twice"),
 ];
 
 /// Series of `--full`, which begin with a new seed each time.
@@ -42,6 +49,7 @@ pub(crate) fn jobs(selection: &Selection) -> Vec<Job> {
         jobs.push(job("sim", &words, &words));
     }
     if selection.tier >= Tier::Full {
+        jobs.extend(FURTHER.map(|(program, words)| job(program, words, words)));
         let seed = new_seed(selection);
         println!("The new seeds begin with {seed}.");
         jobs.extend(NEW.map(|(program, words)| {
