@@ -40,7 +40,9 @@ const NEW: [(&str, &str); 5] = [
 /// Returns the runs of the simulators in a selection's tier.
 pub(crate) fn jobs(selection: &Selection) -> Vec<Job> {
     let mut jobs = Vec::from_iter(FIXED.map(|(program, words)| job(program, words, words)));
-    for size in SMALL_SIZES {
+    // The quorum without `--majority` is not the default.
+    let is_due = |size: &&str| size.ends_with("--majority") || selection.tier >= Tier::Full;
+    for size in SMALL_SIZES.into_iter().filter(is_due) {
         let name = format!("--nodes {size} --enumerate 2");
         jobs.push(job("sim", &name, &format!("{name} --verbs {OUTAGES}")));
     }
