@@ -97,7 +97,7 @@ impl Agents {
     ) {
         self.running().insert(exec, Handle::default());
         let agents = self.clone();
-        tokio::spawn(async move {
+        process::spawn(async move {
             let outcome = match (&agents.simulated, action.class.as_str()) {
                 (_, fence_devices::CLASS) => agents.devices.run(&action).await,
                 (Some(simulated), _) => simulated.run(exec, action).await,

@@ -188,7 +188,7 @@ impl Alerts {
 
     async fn start_all(&self) {
         for group in self.leftovers().to_vec() {
-            tokio::spawn(async move {
+            process::spawn(async move {
                 let fate = leftover::settle(&group, LEFTOVER_PATIENCE, GRACE).await;
                 tracing::info!(
                     group = group.pgid,
@@ -225,7 +225,7 @@ impl Alerts {
         state.running.insert(number, running.canceller());
         drop(state);
         let alerts = self.clone();
-        tokio::spawn(async move {
+        process::spawn(async move {
             let finished = running.wait().await;
             alerts.state().running.remove(&number);
             if let Ok(finished) = finished {

@@ -62,7 +62,7 @@ impl AuditTrail {
             what,
         };
         let calls = self.calls.clone();
-        tokio::spawn(async move {
+        process::spawn(async move {
             let reason = match calls.call(request, None).await {
                 Ok(Response::Refused(refusal)) => refusal.text,
                 Ok(_) => return,

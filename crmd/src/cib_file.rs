@@ -27,7 +27,7 @@ impl CibFile {
     pub(crate) fn start(directory: &Path, work: Work, health: Health) -> Self {
         let (latest, changes) = watch::channel(None);
         set_damaged_aside(&Store::new(directory));
-        tokio::spawn(write_all(Store::new(directory), work, health, changes));
+        process::spawn(write_all(Store::new(directory), work, health, changes));
         Self { latest }
     }
 

@@ -414,7 +414,7 @@ impl Start<'_> {
             remembered: crate::schedule::Remembered::default(),
             events: self.events.clone(),
         };
-        let driver = tokio::spawn(Driver::new(node, effects).run(queue));
+        let driver = process::spawn(Driver::new(node, effects).run(queue));
         let raft = self
             .raft(
                 store.clone(),
@@ -431,60 +431,60 @@ impl Start<'_> {
         let named = self.identity.named().clone();
         let calls = client.calls.clone();
         let telling = join::tell_key(named, self.members.clone(), calls);
-        servers.push(tokio::spawn(telling));
+        servers.push(process::spawn(telling));
         let asker = wire.clone();
         let ask = move |member, address| asker.clone().ask_side(member, address);
-        servers.push(tokio::spawn(self.sides.clone().keep_asking(ask)));
+        servers.push(process::spawn(self.sides.clone().keep_asking(ask)));
         let paths = self.config.paths.clone();
         let storing = self
             .sides
             .clone()
             .keep_memory(memory, paths, self.machine.work);
-        servers.push(tokio::spawn(storing));
+        servers.push(process::spawn(storing));
         let searching = search::run(
             self.config.clone(),
             self.members.clone(),
             links.clone(),
             wire,
         );
-        servers.push(tokio::spawn(searching));
+        servers.push(process::spawn(searching));
         let listing =
             corosync_conf::keep(self.config.clone(), self.members.clone(), self.machine.work);
-        servers.extend((!self.identity.named().is_remote()).then(|| tokio::spawn(listing)));
+        servers.extend((!self.identity.named().is_remote()).then(|| process::spawn(listing)));
         let state_dir = self.config.paths.state_dir.clone();
         let marking = transport::format::keep(state_dir, self.members.clone());
-        servers.push(tokio::spawn(marking));
+        servers.push(process::spawn(marking));
         let remembering = LogMark::of(self.config).set_when_used(log.clone(), self.machine.work);
-        servers.push(tokio::spawn(remembering));
+        servers.push(process::spawn(remembering));
         let reporting = set_aside::report(
             set_aside::beside(&log),
             self.machine.work,
             self.events.clone(),
         );
-        servers.push(tokio::spawn(reporting));
+        servers.push(process::spawn(reporting));
         let own = NodeName::from(self.config.node.name.as_str());
         let secrets = self.config.paths.secrets_dir();
         if client.is_remote {
             let cleaning = crate::secret_cleanup::run(own.clone(), secrets.clone(), client.clone());
-            servers.push(tokio::spawn(cleaning));
+            servers.push(process::spawn(cleaning));
         }
-        servers.push(tokio::spawn(crate::secret_status::tell(
+        servers.push(process::spawn(crate::secret_status::tell(
             own.clone(),
             secrets,
             client.clone(),
         )));
         let news = link_status::tell(own, links.clone(), client.calls.clone(), tape.clone());
-        servers.push(tokio::spawn(news));
+        servers.push(process::spawn(news));
         let exchange = tape.map(|tape| Exchange::new(tape, links.clone(), self.members.clone()));
         servers.extend(
             exchange
                 .clone()
-                .map(|exchange| tokio::spawn(exchange.run())),
+                .map(|exchange| process::spawn(exchange.run())),
         );
         let new_cluster = self.founds(&store).then_some(&self.config.cluster.name);
         let raft_id = self.config.node.raft_id;
         let describing = properties::keep(client.clone(), raft_id, new_cluster.cloned());
-        servers.push(tokio::spawn(describing));
+        servers.push(process::spawn(describing));
         if new_cluster.is_some() {
             self.found(&raft).await?;
         }
@@ -495,11 +495,11 @@ impl Start<'_> {
         );
         let stall = Duration::from_millis(self.config.timing.storage_stall_ms);
         let health = store.health().clone();
-        tokio::spawn(storage_watch::report_divergence(
+        process::spawn(storage_watch::report_divergence(
             health.clone(),
             self.events.clone(),
         ));
-        tokio::spawn(storage_watch::watch(
+        process::spawn(storage_watch::watch(
             health,
             control.pace().clone(),
             stall,
@@ -515,7 +515,7 @@ impl Start<'_> {
                 alerts: alerts.clone(),
             };
             let (members, timing) = (self.members.clone(), self.config.timing.clone());
-            servers.push(tokio::spawn(metrics::serve(
+            servers.push(process::spawn(metrics::serve(
                 settings, members, timing, sources,
             )));
         }
@@ -649,27 +649,27 @@ impl Start<'_> {
         let tool_routes = local_server::routes(client.clone()).add_service(dispatcher);
         let worker_lock = config.paths.lock_file(cib::marks::ROLLING);
         Ok(vec![
-            tokio::spawn(tasks.keep_worker(worker_lock, client.clone())),
-            tokio::spawn(vouching::follow(
+            process::spawn(tasks.keep_worker(worker_lock, client.clone())),
+            process::spawn(vouching::follow(
                 config.node.name.clone(),
                 self.members.clone(),
                 self.connector()?,
             )),
-            tokio::spawn(serve(
+            process::spawn(serve(
                 "newcomers",
                 passing(config.timing.join_timeout_ms),
                 newcomers,
                 join_routes,
                 self.events.clone(),
             )),
-            tokio::spawn(serve(
+            process::spawn(serve(
                 "members",
                 Server::builder().initial_connection_window_size(MEMBER_WINDOW_BYTES),
                 peers,
                 peer_routes,
                 self.events.clone(),
             )),
-            tokio::spawn(serve(
+            process::spawn(serve(
                 "tools",
                 Server::builder(),
                 tools,

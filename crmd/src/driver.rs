@@ -219,7 +219,7 @@ impl Driver {
             .effects
             .work
             .start(move || crate::carried::replace(&log, None));
-        tokio::spawn(async move {
+        process::spawn(async move {
             if let Ok(Err(error)) = removal.await {
                 tracing::warn!("{error}");
             }

@@ -54,7 +54,7 @@ impl Fencing {
     pub(crate) fn execute(&self, order: FenceOrder, without: &[String], is_resumed: bool) {
         let this = self.clone();
         let device: String = without.iter().flat_map(|id| ["!", id]).collect();
-        tokio::spawn(async move {
+        process::spawn(async move {
             let intent = order.intent.clone();
             let outcome = tokio::select! {
                 biased;
@@ -106,7 +106,7 @@ impl Fencing {
     /// Asks whether a node has power. The answer arrives as an event; it is empty if there was none in time.
     pub(crate) fn ask_power(&self, peer: NodeName, in_doubt: bool, timeout_ms: u64) {
         let this = self.clone();
-        tokio::spawn(async move {
+        process::spawn(async move {
             let request = PowerRequest {
                 target: peer.to_string(),
                 timeout_ms,

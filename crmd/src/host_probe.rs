@@ -53,7 +53,7 @@ pub(crate) fn probe(
     targets: Targets,
     deadline_ms: u64,
 ) {
-    tokio::spawn(async move {
+    process::spawn(async move {
         let finding = find(&*network, &targets, Duration::from_millis(deadline_ms)).await;
         tracing::info!(%peer, ?finding, "probed the host for daemons that still answer");
         // A closed queue means that the daemon is stopping.

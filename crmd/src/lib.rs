@@ -153,8 +153,8 @@ async fn start(config: &Config) -> Result<Daemon, StartError> {
     sbd::watch(config, daemon.events());
     carriers::watch(&config.node.addresses, daemon.events());
     ocf_runner::keep_files_private();
-    tokio::spawn(end_on_signal(daemon.events()));
-    tokio::spawn(feed_systemd(daemon.events()));
+    process::spawn(end_on_signal(daemon.events()));
+    process::spawn(feed_systemd(daemon.events()));
     tracing::info!(
         node = config.node.name,
         cluster = config.cluster.name,

@@ -311,7 +311,7 @@ impl Local for Client {
         let answer = self.clone().carry_out(asked, limit, origin, what);
         let answer = match is_recorded {
             // A caller must not escape the history by hanging up.
-            true => tokio::spawn(answer).await.map_err(|_| ending())??,
+            true => process::spawn(answer).await.map_err(|_| ending())??,
             false => answer.await?,
         };
         let response = serde_json::to_vec(&answer).map_err(|e| Status::internal(e.to_string()))?;

@@ -207,7 +207,7 @@ impl LogStore {
             }
             Disk::Simulated(disk) => {
                 let (wake, woken) = unbounded_channel();
-                tokio::spawn(written_by.work_simulated(disk.clone(), queue, woken));
+                process::spawn(written_by.work_simulated(disk.clone(), queue, woken));
                 Some(wake)
             }
         };

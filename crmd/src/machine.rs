@@ -78,9 +78,10 @@ impl Work {
         self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> JoinHandle<T> {
+        let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
         match self {
             Self::Threads => tokio::task::spawn_blocking(work),
-            Self::Tasks => tokio::spawn(async move { work() }),
+            Self::Tasks => process::spawn(async move { work() }),
         }
     }
 

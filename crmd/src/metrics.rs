@@ -69,7 +69,7 @@ pub(crate) async fn serve(
             log.warn(&format!(
                 "metrics refused to {from}: it is neither a member nor in metrics.allow"
             ));
-            tokio::spawn(timeout(REFUSAL_LIMIT, scrape::refuse(arrival.stream)));
+            process::spawn(timeout(REFUSAL_LIMIT, scrape::refuse(arrival.stream)));
             continue;
         }
         // Closed only when dropped, which it is not.
@@ -77,7 +77,7 @@ pub(crate) async fn serve(
             return;
         };
         let sources = sources.clone();
-        tokio::spawn(async move {
+        process::spawn(async move {
             // Slow clients are cut off, whatever they are doing.
             let _ = timeout(limit, scrape::converse(arrival.stream, sources, limit)).await;
             drop(place);

@@ -131,12 +131,14 @@ impl PeerLink {
             channels: channels.clone(),
             calls: called,
         };
-        let mut tasks = vec![tokio::spawn(
+        let mut tasks = vec![process::spawn(
             keeper.clone().keep_main(main_sender, outboxes.clone()),
         )];
         for link in 0..node.addresses.len() {
-            tasks.push(tokio::spawn(keeper.clone().keep_beats(link, beats.clone())));
-            tasks.push(tokio::spawn(keeper.clone().watch(link)));
+            tasks.push(process::spawn(
+                keeper.clone().keep_beats(link, beats.clone()),
+            ));
+            tasks.push(process::spawn(keeper.clone().watch(link)));
         }
         Self {
             node,
@@ -179,7 +181,7 @@ impl PeerLink {
         self.calls.send_replace(());
         let incoming = self.incoming.clone();
         incoming.send_modify(|all| all.opened(Instant::now()));
-        tokio::spawn(async move {
+        process::spawn(async move {
             let how = ending.wait_for(|how| *how != Ending::Open).await;
             let is_closed = how.is_ok_and(|how| matches!(*how, Ending::ByPeer(_)));
             incoming.send_modify(|all| all.ended(Instant::now(), is_closed));

@@ -97,7 +97,7 @@ impl Gate {
         let ends = (peer.remote, peer.local);
         locked(&self.greeted).insert(ends);
         let (greeted, mut ending) = (self.greeted.clone(), peer.ending.clone());
-        tokio::spawn(async move {
+        process::spawn(async move {
             // An error also means that the connection has ended.
             let _ = ending.wait_for(|e| *e != Ending::Open).await;
             locked(&greeted).remove(&ends);

@@ -83,7 +83,7 @@ impl RaftControl {
         let (proposals, queue) = mpsc::unbounded_channel();
         let latency = Arc::<Histogram>::default();
         let observer = latency.clone();
-        tokio::spawn(propose_all(raft.clone(), events.clone(), queue, observer));
+        process::spawn(propose_all(raft.clone(), events.clone(), queue, observer));
         Self {
             raft,
             store: Arc::default(),
@@ -101,7 +101,7 @@ impl RaftControl {
     /// Connects the handle once Raft has started; from now on changes in Raft's state become events.
     pub(crate) fn connect(&self, raft: Raft, store: LogStore, me: NodeName) {
         let log = store.clone();
-        tokio::spawn(watch(
+        process::spawn(watch(
             raft.metrics(),
             me,
             move || log.end(),
@@ -151,7 +151,7 @@ impl RaftControl {
 
     /// Runs work with Raft in the background.
     pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
-        tokio::spawn(self.until_end(work));
+        process::spawn(self.until_end(work));
     }
 
     /// Returns what is known about the leader's heartbeats.
@@ -278,7 +278,7 @@ async fn propose_all(
         match outcome {
             Ok(answer) => {
                 let (events, latency) = (events.clone(), latency.clone());
-                tokio::spawn(async move {
+                process::spawn(async move {
                     if report(events, id, answer).await {
                         latency.observe(since.elapsed());
                     }

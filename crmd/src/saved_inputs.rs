@@ -52,7 +52,7 @@ impl Inputs {
     /// Saves inputs in this directory.
     pub(crate) fn start(directory: PathBuf, work: Work) -> Self {
         let (writer, inputs) = mpsc::channel(WAITING);
-        tokio::spawn(write_all(work, inputs));
+        process::spawn(write_all(work, inputs));
         // Read now, because later a hanging disk would block the daemon.
         let series = [cluster::PE_INPUT_SERIES_MAX, cluster::PE_WARN_SERIES_MAX];
         let series = series.map(|option| Series::bounded_by(&option, &BTreeMap::new()).name);

@@ -75,7 +75,7 @@ impl Daemon {
         // These have to be found before this run starts agents of its own.
         let left = leftovers::agents(&mark);
         let daemon = Self::start_with(Machine::marking(&mark), config, Some(&DISK)).await?;
-        tokio::spawn(leftovers::end(left));
+        process::spawn(leftovers::end(left));
         Ok(daemon)
     }
 
@@ -173,24 +173,24 @@ impl Daemon {
         let (failed, broken) = mpsc::channel(2);
         let (left_off, failures) = mpsc::unbounded_channel();
         let tasks = vec![
-            tokio::spawn(driver.run(queue, left_off)),
-            tokio::spawn(vouching),
-            tokio::spawn(serve(service, local_listener, failed.clone())),
-            tokio::spawn(serve(for_peers, peer_listener, failed)),
-            tokio::spawn(configuration::follow_members(
+            process::spawn(driver.run(queue, left_off)),
+            process::spawn(vouching),
+            process::spawn(serve(service, local_listener, failed.clone())),
+            process::spawn(serve(for_peers, peer_listener, failed)),
+            process::spawn(configuration::follow_members(
                 config.clone(),
                 crmd.clone(),
                 members,
             )),
-            tokio::spawn(unfinished::finish(
+            process::spawn(unfinished::finish(
                 left,
                 failures,
                 crmd.clone(),
                 peers.clone(),
                 events.clone(),
             )),
-            tokio::spawn(parameters::follow(secrets_dir, latest.clone(), peers)),
-            tokio::spawn(configuration::follow(config.clone(), crmd, latest, events)),
+            process::spawn(parameters::follow(secrets_dir, latest.clone(), peers)),
+            process::spawn(configuration::follow(config.clone(), crmd, latest, events)),
         ];
         tracing::info!(
             node = config.node.name,

@@ -179,7 +179,7 @@ impl Driver {
         self.turns.set(self.fencer.devices());
         let kinds: BTreeSet<String> = self.fencer.devices().map(|d| d.kind.clone()).collect();
         for kind in kinds.difference(&self.asked) {
-            tokio::spawn(self.read_metadata(kind));
+            process::spawn(self.read_metadata(kind));
         }
         self.asked = kinds;
     }
@@ -270,7 +270,7 @@ impl Driver {
                 let device = found.filter(|d| self.fencer.runs_here(d));
                 let call = device.map(|d| {
                     // Its agent may have been installed after it was configured.
-                    tokio::spawn(self.read_metadata(&d.kind));
+                    process::spawn(self.read_metadata(&d.kind));
                     let call = d.call(Verb::Monitor, "", timeout_ms);
                     (call, d.attempts(&[Verb::Monitor]))
                 });
@@ -325,14 +325,14 @@ impl Driver {
             } => {
                 let (peers, events) = (self.peers.clone(), self.events.clone());
                 let limit = Duration::from_millis(timeout_ms);
-                tokio::spawn(async move {
+                process::spawn(async move {
                     peers.ask(ask, &target, &action, limit, &events).await;
                     let _ = events.send(Event::Input(Input::AskEnded { ask }));
                 });
             }
             Command::Relay { relay, order } => {
                 let (peers, events) = (self.peers.clone(), self.events.clone());
-                tokio::spawn(async move {
+                process::spawn(async move {
                     let result = peers.relay(&order).await.map_err(String::from);
                     let _ = events.send(Event::Input(Input::Relayed { relay, result }));
                 });
@@ -356,7 +356,7 @@ impl Driver {
         let (plugin, events) = (self.plugin.clone(), self.events.clone());
         let clock = self.clock.clone();
         let metadata = self.read_metadata(&call.kind);
-        tokio::spawn(async move {
+        process::spawn(async move {
             let before = clock.now().mono_ms;
             let result = plugin.call(&call).await;
             if matches!(call.verb, Verb::Off | Verb::Reboot)

@@ -93,7 +93,7 @@ async fn run(arguments: Arguments) -> ExitCode {
         }
     };
     notify(&[sd_notify::NotifyState::Ready]);
-    tokio::spawn(feed_systemd());
+    process::spawn(feed_systemd());
     tokio::select! {
         // The other branch is dropped, and the daemon with it.
         () = asked_to_end() => {

@@ -151,7 +151,7 @@ impl Service {
         let names = local::names(caller).await;
         let user = names.map_or_else(|_| caller.uid.to_string(), |(user, _)| user);
         let (crmd, origin) = (self.crmd.clone(), format!("{user}/stonithd"));
-        tokio::spawn(async move {
+        process::spawn(async move {
             let request = serde_json::to_vec(&CoreRequest::Record { origin, kind, what }).ok()?;
             let call = CallRequest {
                 request,

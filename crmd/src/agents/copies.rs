@@ -44,7 +44,7 @@ impl Observers {
             return;
         }
         let turn = turns.entry(action.resource.clone()).or_default().clone();
-        tokio::spawn(async move {
+        process::spawn(async move {
             let _turn = turn.lock().await;
             if let Err(error) = program.run().await {
                 tracing::debug!(%error, "cannot look at the state of a copy");

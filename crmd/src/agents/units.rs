@@ -41,7 +41,7 @@ impl UnitWatcher {
     /// Starts the task. It connects only when a resource has a unit.
     pub(super) fn start(events: Events) -> Self {
         let (watcher, mut requests) = mpsc::unbounded_channel::<Request>();
-        tokio::spawn(async move {
+        process::spawn(async move {
             while let Some(first) = requests.recv().await {
                 if first.1.is_some()
                     && let Err(error) = listen(first, &mut requests, &events).await

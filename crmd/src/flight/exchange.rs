@@ -51,7 +51,7 @@ impl Exchange {
             let peers = self.peers();
             tasks.retain(|peer, _| peers.contains(peer));
             for peer in peers {
-                let start = |peer: &String| tokio::spawn(self.clone().serve(peer.clone()));
+                let start = |peer: &String| process::spawn(self.clone().serve(peer.clone()));
                 tasks
                     .entry(peer)
                     .or_insert_with_key(|peer| AbortOnDropHandle::new(start(peer)));

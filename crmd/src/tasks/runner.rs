@@ -54,7 +54,7 @@ impl TaskRunner {
         };
         let program = self.program.clone().arg("task").stdin(task.encode_to_vec());
         // The turn lasts as long as the process, also if the caller hangs up.
-        let running = tokio::spawn(async move {
+        let running = process::spawn(async move {
             let _turn = turn;
             output_of(program.deadline(LIMIT).capture_bytes(ANSWER_BYTES)).await
         });

@@ -18,11 +18,13 @@ mod running_time;
 pub mod shell;
 pub mod shortage;
 mod supervise;
+mod tasks;
 pub mod threads;
 
 pub use capture::Captured;
 pub use inheritance::close_files_on_exec;
 pub use procfs::{below, start_time};
+pub use tasks::spawn;
 
 use serde::{Deserialize, Serialize};
 use std::{
@@ -281,7 +283,7 @@ impl Program {
         Ok(Running {
             group,
             cancel,
-            task: tokio::spawn(supervisor.run()),
+            task: spawn(supervisor.run()),
         })
     }
 

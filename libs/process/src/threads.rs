@@ -49,6 +49,8 @@ impl ThreadPool {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> JoinHandle<T> {
+        // With a box, tokio's code for a task is compiled once for each output, and not for each closure.
+        let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
         match self.handle() {
             Ok(handle) => handle.spawn_blocking(work),
             Err(_) => tokio::task::spawn_blocking(work),

@@ -57,7 +57,7 @@ impl Permissions {
         let (this, node, file) = (self.clone(), node.to_owned(), file.to_owned());
         let since = Instant::now();
         // The work goes on if the caller gives up, so that its next attempt finds the answer.
-        let answer = tokio::spawn(async move {
+        let answer = process::spawn(async move {
             let mut last = this.last.lock().await;
             if let Some(known) = &*last {
                 let permits = known.disclosure.permits_file(&node, &file);

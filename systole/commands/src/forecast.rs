@@ -193,7 +193,7 @@ impl Forecast {
         &self,
         source: &mut Source,
         limit: Duration,
-        goal: impl Fn(&View) -> Goal,
+        goal: &dyn Fn(&View) -> Goal,
     ) -> Result<(Element, View), Failure> {
         let progress = Progress::begin("Waiting for the cluster");
         let expected = self.expected();

@@ -285,7 +285,7 @@ impl Order {
         let after = self.after.clone().or_else(|| source.document().ok());
         let watched = made
             .map_err(Setback::from)
-            .and_then(|()| self.watch(source, manner, report, goal));
+            .and_then(|()| self.watch(source, manner, report, &goal));
         let Setback {
             failure,
             needs_undo,
@@ -356,17 +356,17 @@ impl Order {
         source: &mut Source,
         manner: &Manner,
         report: &mut Report,
-        goal: impl Fn(&View) -> Goal,
+        goal: &dyn Fn(&View) -> Goal,
     ) -> Result<(Element, View), Setback> {
         let (began, unknown) = (Instant::now(), Forecast::default());
         let forecast = self.forecast.as_ref().unwrap_or(&unknown);
-        let (document, view) = forecast.wait(source, manner.limit(), &goal)?;
+        let (document, view) = forecast.wait(source, manner.limit(), goal)?;
         let before = View::of(&self.before, time::now_s());
         if forecast.end.is_none()
             && !forecast::in_service(&before).is_subset(&forecast::in_service(&view))
         {
             // With a goal that is missed, the cluster has to be idle at several looks.
-            let (_, settled) = forecast.wait(source, manner.limit(), |_| Goal::Missed)?;
+            let (_, settled) = forecast.wait(source, manner.limit(), &|_| Goal::Missed)?;
             self.tell_unpredicted_stops(&before, &settled, report)?;
         }
         let failures = forecast.unforeseen_failures(&view);

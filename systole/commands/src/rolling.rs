@@ -340,7 +340,7 @@ fn follow(source: &mut Source, report: &mut Report) -> Result<u8, Failure> {
         ));
     };
     // The cluster's own preferences apply again, and may move services once more.
-    Forecast::default().wait(source, plan.limit(), |_| Goal::Reached)?;
+    Forecast::default().wait(source, plan.limit(), &|_| Goal::Reached)?;
     checkpoint.watch(source, &plan)?;
     report.set("done", json!(plan.nodes));
     let done = forecast::listed(&plan.nodes.iter().cloned().collect());

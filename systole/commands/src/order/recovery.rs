@@ -115,7 +115,7 @@ fn forget_failures(
 fn settle(source: &mut Source, limit: Duration) -> Result<View, Failure> {
     let document = source.document()?;
     // With a goal that is missed, the cluster has to be idle at several looks.
-    match Forecast::of(&document, &document).wait(source, limit, |_| Goal::Missed) {
+    match Forecast::of(&document, &document).wait(source, limit, &|_| Goal::Missed) {
         Err(failure) if ![exit::ERROR, exit::TIMEOUT].contains(&failure.code) => Err(failure),
         _ => Ok(View::of(&source.document()?, time::now_s())),
     }

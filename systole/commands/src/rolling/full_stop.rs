@@ -111,7 +111,7 @@ fn stop_resources(source: &mut Source, nodes: &[String], limit: Duration) -> Res
     );
     let stopped = set(source, Some("on")).and_then(|()| {
         let goal = |view: &View| Goal::from(still_running(view).is_empty());
-        let (_, view) = Forecast::default().wait(source, limit, goal)?;
+        let (_, view) = Forecast::default().wait(source, limit, &goal)?;
         match still_running(&view) {
             none if none.is_empty() => Ok(()),
             some => Err(Failure::new(

@@ -55,7 +55,9 @@ impl Checkpoint {
             Ok(None) => {}
             Ok(Some(forecast)) => {
                 words.push(format!("{} has left standby", source.own_node()));
-                unsettled = forecast.wait(source, plan.limit(), |_| Goal::Reached).err();
+                unsettled = forecast
+                    .wait(source, plan.limit(), &|_| Goal::Reached)
+                    .err();
             }
             Err(failure) => words.push(format!("STILL WRONG: {}", failure.text)),
         }
