@@ -7,6 +7,7 @@
 mod coordinator;
 mod cycle;
 mod fencing;
+mod holds;
 mod isolation;
 mod log;
 mod peers;

@@ -7,10 +7,12 @@ mod facts;
 pub(crate) mod fencing;
 #[cfg(test)]
 mod fixture;
+pub(crate) mod holds;
 pub(crate) mod isolation;
 pub(crate) mod log;
 mod outbox;
 pub(crate) mod peers;
+mod permits;
 pub(crate) mod quorum;
 pub(crate) mod reports;
 mod steps;
@@ -51,6 +53,7 @@ use view_change::decide::ViewChange;
 
 pub(crate) use facts::Facts;
 pub(crate) use outbox::Outbox;
+pub(crate) use permits::Restraint;
 
 /// Number of records after which the journal is rewritten.
 const JOURNAL_RECORDS: usize = 5_000;
@@ -219,7 +222,7 @@ impl Local {
         let devices = Devices::of(&self.facts.state.cib);
         let have_devices_changed = devices.setup != self.facts.devices.setup;
         self.facts.devices = devices;
-        self.facts.holds = view_change::holds::Holds::of(&self.facts.state.cib);
+        self.facts.holds = holds::Holds::of(&self.facts.state.cib);
         self.facts.unmanaged = view_change::spared::Unmanaged::of(&self.facts.state.cib);
         self.facts.primitives = cycle::renamed::primitive_ids(&self.facts.state.cib);
         let connected = cib::remote::connected(&self.facts.state.cib).into_iter();

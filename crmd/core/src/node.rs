@@ -265,7 +265,7 @@ impl Node {
             local.facts.departures_deadline(),
             local.takeover_deadline(),
             local.power_ons.deadline(local.facts.ms()),
-            local.facts.asks_removed_until_ms(),
+            local.facts.permits().asks_removed_until_ms(),
             local.power.deadline(&local.facts.for_power()),
             local.wiring.messages.deadline(),
             local.facts.pauses().pause_deadline(),
@@ -1038,7 +1038,7 @@ impl Node {
     /// Whether Raft may stand for election on its own. Ask after every input.
     #[must_use]
     pub fn may_stand_for_election(&self) -> bool {
-        !self.local.facts.raft.in_log.is_empty() && !self.local.facts.doubts_own_log()
+        !self.local.facts.raft.in_log.is_empty() && self.local.facts.permits().may_stand()
     }
 
     /// The indexes of the entries that the core needs although they are not known to be committed. Ask after every input, and

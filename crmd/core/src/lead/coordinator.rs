@@ -6,15 +6,15 @@ use super::{
         planner::Planner, queries::Queries,
     },
     fencing::{mass_loss::MassLoss, operations::Operations, pauses::HeldFencing},
+    holds::{failed_starts::HeldCopies, vanished::Vanished},
     isolation::Unproven,
     log::{proposals::Proposals, work::Work},
     peers::{admission::Admissions, full_stop::FullStop, remotes::Briefings, voters::Voters},
-    view_change::holds::{failed_starts::HeldCopies, vanished::Vanished},
 };
 use crate::{
     command::RunId,
     invariant::{Checked, ensure},
-    member::{Facts, Local},
+    member::{Facts, Local, Restraint},
 };
 
 /// The parts that exist only while this node coordinates. `Lead` connects them.
@@ -144,7 +144,9 @@ impl Coordinator {
 
     /// When a leader without a quorum next asks another node to lead.
     pub(super) fn abdication_ms(&self, local: &Local) -> u64 {
-        if local.facts.gives_way_to_other_side() || local.facts.asks_removed_until_ms().is_some() {
+        if local.facts.permits().yields_to_other_side()
+            || local.facts.permits().has(Restraint::AsksRemoved)
+        {
             // No other member would be better off.
             return u64::MAX;
         }

@@ -1,4 +1,3 @@
-//! What the coordinator commits before and after a change of view.
+//! What the coordinator commits before a change of view.
 
-pub(super) mod holds;
 mod preference;

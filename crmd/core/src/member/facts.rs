@@ -16,6 +16,7 @@ use super::{
         status::{HeldStatus, Others, Own, Statuses},
     },
     fencing::{devices::Devices, evidence::Evidence, own_access::OwnAccess, pauses::PauseEnds},
+    holds::Holds,
     isolation::possible_starts::PossibleStarts,
     log::{evaluate, state::Replicated},
     peers::{
@@ -24,15 +25,10 @@ use super::{
         membership::{BeatContent, Membership},
         raft_view::Raft,
     },
+    permits::Permits,
     view_change::{
-        holds::Holds,
-        pending::Pending,
-        regroup::BootGuard,
-        reinstalled::Successors,
-        sides::Sides,
-        spared::Unmanaged,
-        split_brain::{self, SplitBrain},
-        takeover::Half,
+        pending::Pending, regroup::BootGuard, reinstalled::Successors, sides::Sides,
+        spared::Unmanaged, split_brain::SplitBrain, takeover::Half,
     },
 };
 use crate::{
@@ -202,31 +198,17 @@ impl Facts {
 
     pub(crate) fn has_lease(&self) -> bool {
         let is_assured = self.lease_until().is_some_and(|end| self.ms() < end);
-        is_assured && !self.own_life_ended() && !self.another_may_lead()
+        is_assured && self.permits().may_start()
     }
 
-    /// Whether this node's current life has ended, because a device or an operator was wrong, or it has lost its access. Its
-    /// resources may be running elsewhere by now.
-    pub(crate) fn own_life_ended(&self) -> bool {
-        let member = self.state.members.get(self.me());
-        let ended = member.is_some_and(|m| {
-            m.member.raft_id == self.identity.member.raft_id && self.identity.life.number <= m.ended
-        });
-        ended || self.split_brain.gives_way() || self.own_access.is_lost()
-    }
-
-    /// Whether this node stops its resources at once, whatever `no-quorum-policy` says.
-    pub(crate) fn must_stop_all(&self) -> bool {
-        // While the log is replayed, a takeover that is long over may seem to be in force.
-        self.own_life_ended() || self.raft.has_started() && self.gives_way_to_other_side()
+    /// What this node may do.
+    pub(crate) fn permits(&self) -> Permits<'_> {
+        Permits(self)
     }
 
     /// Whether this node, as the coordinator, has a quorum.
     pub(crate) fn may_coordinate(&self) -> bool {
-        !self.is_untrusted()
-            && !self.own_life_ended()
-            && !self.another_may_lead()
-            && self.quorum_until().is_some_and(|end| self.ms() < end)
+        self.quorum_until().is_some_and(|end| self.ms() < end) && self.permits().may_lead()
     }
 
     /// Whether this node's log works, and the node stays in the cluster.
@@ -235,11 +217,7 @@ impl Facts {
     }
 
     fn is_fit_but_for_its_disk(&self) -> bool {
-        let stays = !self.exiting
-            && !self.is_leaving(self.me())
-            && !self.must_stop_all()
-            && !self.is_refused();
-        stays && !self.is_untrusted()
+        !self.exiting && !self.is_leaving(self.me()) && self.permits().may_take_over()
     }
 
     /// Whether this node has no quorum, or one that can commit nothing.
@@ -250,36 +228,6 @@ impl Facts {
     /// Whether this node leads with a quorum, but can commit nothing.
     pub(crate) fn leads_in_vain(&self) -> bool {
         self.leads.is_some() && self.has_lease() && !self.quorum().can_commit()
-    }
-
-    /// Whether this node is the only voter but another node may be leading a cluster of its own: that node refuses this
-    /// one, this daemon has just started so that none can have refused it yet, or only an operator's word says that the
-    /// other node is down. The last also holds for a half. Any voter that has booted may also have been left out of a generation,
-    /// and any node may be on the wrong side of a person's takeover.
-    pub(crate) fn another_may_lead(&self) -> bool {
-        let (quorum, split_brain) = (self.quorum(), &self.split_brain);
-        if self.identity.is_remote() {
-            return false;
-        }
-        let has_others = self.state.full_members().len() > 1;
-        has_others && quorum.votes_alone() && (self.is_refused() || !quorum.has_listened())
-            || self.gives_way_to_other_side()
-            || self.asks_removed_until_ms().is_some()
-            || !split_brain::down_by_word_only(&quorum, &self.proofs()).is_empty()
-            || self
-                .boot_guard
-                .is_held_back(&quorum, split_brain.distrusts_log())
-    }
-
-    /// The other half, if only a person's word says that it is down, and every voter has booted since.
-    pub(crate) fn down_by_word_only(&self) -> Vec<&NodeName> {
-        split_brain::down_by_word_only(&self.quorum(), &self.proofs())
-    }
-
-    /// Whether this node has booted as the only voter, and has not compared its log with another since.
-    pub(crate) fn doubts_own_log(&self) -> bool {
-        self.boot_guard
-            .doubts_own_log(&self.quorum(), self.split_brain.distrusts_log())
     }
 
     /// This node's half, if it may take over with one.
@@ -315,9 +263,7 @@ impl Facts {
 
     pub(crate) fn beat_content(&self) -> BeatContent {
         // A node that must not start anything does not claim to lead: a leader that serves would give way to it.
-        let until_ms = self
-            .quorum_until()
-            .filter(|_| !self.another_may_lead() && !self.own_life_ended());
+        let until_ms = self.quorum_until().filter(|_| self.permits().may_start());
         let lease_ms = until_ms.unwrap_or(0).saturating_sub(self.ms());
         BeatContent {
             term: self.executor.term(),

@@ -16,8 +16,8 @@ use crate::{
     level::Level,
     member::{
         Local,
+        holds::{Holds, section, tickets},
         peers::{raft_view::Raft, roster::Roster},
-        view_change::holds::{Holds, section, tickets},
     },
     state::{MemberState, Replicated},
 };
@@ -282,7 +282,7 @@ mod tests {
     use crate::{
         entry::{Member, Ports},
         ids::Life,
-        member::view_change::holds::tests::configuration,
+        member::holds::tests::configuration,
     };
 
     /// Applies these entries, and restarts from a snapshot.

@@ -11,7 +11,7 @@ use crate::{
     host::HostEvent,
     ids::{Life, NodeName},
     member::{
-        Local,
+        Local, Restraint,
         reports::{concerns::Finding, copies},
         view_change::split_brain::{self, OwnClaim, Rival},
     },
@@ -54,8 +54,8 @@ impl Local {
         let own = OwnClaim {
             term: facts.executor.term(),
             may_coordinate: facts.may_coordinate(),
-            doubts_own_log: facts.doubts_own_log(),
-            down_by_word_only: facts.down_by_word_only(),
+            doubts_own_log: facts.permits().has(Restraint::DoubtsOwnLog),
+            down_by_word_only: facts.permits().down_by_word_only(),
         };
         let is_replaced = self.greetings.is_replaced(facts, from);
         let ended_life = if is_replaced { 0 } else { ended_life };
@@ -123,8 +123,8 @@ impl Local {
     pub(crate) fn disowned(&mut self, by: &NodeName) {
         if self.facts.split_brain.refused_by(by)
             && self.facts.quorum().votes_alone()
-            && self.facts.is_refused()
-            && !self.facts.gives_way_to_other_side()
+            && self.facts.permits().has(Restraint::Refused)
+            && !self.facts.permits().yields_to_other_side()
         {
             let me = self.facts.me();
             let text = format!(
@@ -185,7 +185,7 @@ impl Local {
             self.settle_unseen(self.probes.due(&self.facts));
             return;
         }
-        if self.facts.own_life_ended() {
+        if self.facts.permits().has(Restraint::LifeEnded) {
             self.end_with_life();
         }
         if self.facts.ms() < self.facts.isolated_from_ms(&self.view_change.takeover)

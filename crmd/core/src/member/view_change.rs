@@ -10,7 +10,6 @@
 pub(super) mod by_order;
 pub(super) mod decide;
 pub(super) mod founding;
-pub(crate) mod holds;
 pub(super) mod hung_disk;
 mod last_man_standing;
 pub(super) mod lineage;

@@ -31,7 +31,7 @@ impl Node {
     pub fn sides_to_ask(&self) -> Vec<Member> {
         let facts = &self.local.facts;
         let removed = facts.state.takeovers.removed().map(|r| &r.member);
-        let gives_way = facts.gives_way_to_other_side();
+        let gives_way = facts.permits().yields_to_other_side();
         let members = facts.state.full_members().values().map(|m| &m.member);
         let members = members.filter(|m| gives_way && m.node != *facts.me());
         removed.chain(members).cloned().collect()
@@ -50,7 +50,7 @@ impl Node {
     /// Why not.
     pub fn may_rejoin(&self) -> Result<(), String> {
         let (facts, me) = (&self.local.facts, self.name());
-        if !facts.gives_way_to_other_side() {
+        if !facts.permits().yields_to_other_side() {
             return Err(format!(
                 "{me} does not give way to the other side of a takeover: see `systole status` there"
             ));

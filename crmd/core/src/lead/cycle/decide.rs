@@ -14,7 +14,7 @@ use crate::{
     document::{self, Standing},
     history,
     ids::NodeName,
-    lead::Lead,
+    lead::{Lead, holds},
     member::cycle::remotes,
     membership::Event,
     transition::Load,
@@ -157,7 +157,7 @@ impl Lead<'_> {
         if self.life_is_open() || broken::omits(Omission::UnrelatedWait) && is_busy() {
             return false;
         }
-        if self.lacks_holds() {
+        if holds::are_lacking(self.local) {
             return false;
         }
         if !self.listed_witnesses().is_empty() || !self.unlisted_members().is_empty() {

@@ -9,9 +9,14 @@ use crate::{
     entry::Entry,
     evaluate,
     ids::{NodeName, RequestId},
-    lead::{Lead, log::proposals::Purpose, log::work::Origin},
-    member::peers::remote_rights,
-    member::view_change::holds::{self, Hold},
+    lead::{
+        Lead,
+        log::{proposals::Purpose, work::Origin},
+    },
+    member::{
+        holds::{self, Hold},
+        peers::remote_rights,
+    },
     record::{self, Record, RecordKind},
     request::{CibChange, Refusal, RefusalKind, Response, User},
     state::MemberState,

@@ -601,7 +601,13 @@ impl Lead<'_> {
             return;
         }
         // Another entry would release nothing, and a forwarded request may be older than this boot (safety.md, 18).
-        if self.local.facts.down_by_word_only().contains(&target) {
+        if self
+            .local
+            .facts
+            .permits()
+            .down_by_word_only()
+            .contains(&target)
+        {
             let me = self.local.facts.me();
             let text = format!(
                 "{me} has booted since {target} was declared down: wait a few seconds, then confirm it on {me}"

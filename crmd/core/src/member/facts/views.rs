@@ -4,6 +4,7 @@ use super::Facts;
 use crate::{
     ids::NodeName,
     member::{
+        Restraint,
         fencing::{
             access::Access,
             evidence::Proofs,
@@ -199,7 +200,7 @@ impl Facts {
         watchdog::Observed {
             roster: self.roster(),
             published: self.own.status().published(),
-            is_declared_down: self.own_life_ended(),
+            is_declared_down: self.permits().has(Restraint::LifeEnded),
             is_being_fenced: self.fencing_policy().relies_on_watchdogs
                 && intent.is_some_and(|(_, intent)| intent.life_number >= life.number),
             fed_until_ms: self.lease_until().unwrap_or(0) + self.watchdog_grace_ms(),
@@ -213,8 +214,8 @@ impl Facts {
 // For the change of view.
 impl Facts {
     pub(crate) fn own_state(&self) -> OwnState {
-        let (quorum, has_lease) = (self.quorum(), self.has_lease());
-        let distrusts_log = self.split_brain.distrusts_log();
+        let (permits, has_lease) = (self.permits(), self.has_lease());
+        let doubts_own_log = permits.has(Restraint::DoubtsOwnLog);
         OwnState {
             has_lease,
             is_stuck: self.is_stuck(),
@@ -222,9 +223,9 @@ impl Facts {
             is_fit: self.is_fit(),
             is_leaving: self.is_leaving(self.me()),
             has_storage_trouble: self.storage_trouble.is_some(),
-            is_held_back: self.boot_guard.is_held_back(&quorum, distrusts_log),
-            doubts_own_log: self.boot_guard.doubts_own_log(&quorum, distrusts_log),
-            distrusts_log,
+            is_held_back: doubts_own_log || permits.has(Restraint::MayBeLeftOut),
+            doubts_own_log,
+            distrusts_log: self.split_brain.distrusts_log(),
         }
     }
 

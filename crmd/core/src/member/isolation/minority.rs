@@ -8,7 +8,7 @@ use crate::{
     electorate::Majority,
     history,
     ids::NodeName,
-    member::{Facts, view_change::holds::section},
+    member::{Facts, holds::section},
 };
 use scheduler::{NoQuorum, graph::Action};
 

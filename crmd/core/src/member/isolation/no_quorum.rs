@@ -10,7 +10,7 @@ use crate::{
     history,
     ids::{Life, NodeName},
     invariant::{Checked, ensure},
-    member::{Facts, Outbox, fencing::access, view_change::takeover::Takeover},
+    member::{Facts, Outbox, Restraint, fencing::access, view_change::takeover::Takeover},
     transition::{self, Transition, agent_action},
 };
 use cib::Element;
@@ -137,7 +137,7 @@ impl Isolated {
     /// Returns what the scheduler gets next. A failure on another node could block this node's stops, so a decision for the whole minority is
     /// always followed by one for this node alone.
     pub(crate) fn next_document(&mut self, facts: &Facts) -> Element {
-        let is_shared = self.count == 0 && facts.may_await_stops() && !facts.must_stop_all();
+        let is_shared = self.count == 0 && facts.may_await_stops() && !facts.permits().must_stop();
         self.dirty = is_shared;
         if !is_shared {
             return facts.alone();
@@ -171,7 +171,7 @@ impl Isolated {
     pub(crate) fn dispatch(&mut self, facts: &Facts) -> Vec<Stop> {
         let mut stops = Vec::new();
         while let Some(transition) = &mut self.transition {
-            let waits = facts.ms() < self.waits_until_ms && !facts.must_stop_all();
+            let waits = facts.ms() < self.waits_until_ms && !facts.permits().must_stop();
             let is_passed = |action: &&Action| {
                 !(self.begun.values().any(|id| *id == action.id)
                     || waits && facts.is_awaited_elsewhere(action))
@@ -244,7 +244,7 @@ impl Facts {
     /// without first proving it down. It belongs to a half, is the only voter and about to lead, or the only node left
     /// that can run resources.
     pub(crate) fn may_run_on(&self) -> bool {
-        self.quorum().votes_alone() && !self.must_stop_all()
+        self.quorum().votes_alone() && !self.permits().must_stop()
             || self.half().is_some()
             || self.storage_trouble.is_some() && self.is_safe_in_pair()
             || self.waits_for_takeover()
@@ -254,7 +254,7 @@ impl Facts {
                     .keys()
                     .any(|node| self.roster().may_return(node))
                 && !self.is_leaving(self.me())
-                && !self.own_life_ended()
+                && !self.permits().has(Restraint::LifeEnded)
             || self.runs_on_as_last() && self.own.status().published().says_it_runs_on()
     }
 
@@ -270,11 +270,12 @@ impl Facts {
     pub(crate) fn runs_on_as_last(&self) -> bool {
         let member = self.state.members.get(self.me());
         let is_member = member.is_some_and(|m| m.is_active_in(&self.identity.life));
-        let stays = !self.exiting && !self.is_leaving(self.me()) && !self.is_refused();
+        let stays =
+            !self.exiting && !self.is_leaving(self.me()) && !self.permits().has(Restraint::Refused);
         is_member
             && !self.identity.is_remote()
             && stays
-            && !self.must_stop_all()
+            && !self.permits().must_stop()
             && self.options.fencing
             && self.roster().is_last()
             && !self.quorum().keeps_votes()
@@ -282,7 +283,7 @@ impl Facts {
 
     /// When a node without a lease starts to act on its own.
     pub(crate) fn isolated_from_ms(&self, takeover: &Takeover) -> u64 {
-        if self.must_stop_all() {
+        if self.permits().must_stop() {
             return 0;
         }
         let end_ms = self.lease_until().unwrap_or(0);
@@ -329,7 +330,7 @@ impl Facts {
             && member.member.raft_id == self.identity.member.raft_id;
         let may_restart = || {
             (self.raft.has_started() || self.is_briefed)
-                && !self.own_life_ended()
+                && !self.permits().has(Restraint::LifeEnded)
                 && !self.may_run_here()
                 && !self.is_leaving(self.me())
         };
@@ -351,7 +352,7 @@ impl Facts {
     pub(crate) fn runs_on_by_policy(&self) -> bool {
         // A host that is shutting down stops its services in any case.
         let goes_on = matches!(self.options.no_quorum, NoQuorum::Freeze | NoQuorum::Ignore);
-        goes_on && !self.is_leaving(self.me()) && !self.must_stop_all()
+        goes_on && !self.is_leaving(self.me()) && !self.permits().must_stop()
     }
 
     /// The cluster as a node without a quorum sees it: only this node. Resources being migrated here count as running
@@ -373,7 +374,7 @@ impl Facts {
         let arrives = unseen.filter(|by| by.operation == "stop");
         let found = arrives.map(|by| history::found(&by, self.me(), self.now.wall_s));
         document::tell_of(&mut cib, self.me(), found.collect());
-        if self.must_stop_all() && self.gives_way_to_other_side() {
+        if self.permits().must_stop() && self.permits().yields_to_other_side() {
             return document::without_fencing(shutting_down(cib));
         }
         if self.identity.is_remote() {

@@ -6,7 +6,7 @@ use crate::{
     history,
     ids::NodeName,
     input::ClientId,
-    member::{Facts, Local, Outbox},
+    member::{Facts, Local, Outbox, Restraint},
     message::Message,
     request::{RefusalKind, Response, refused},
     status::HeldStatus,
@@ -79,7 +79,7 @@ impl LeaveRequests {
             false => 0,
         };
         let unheard = !facts.has_lease() && facts.ms() >= self.left_alone_ms + wait_ms;
-        !facts.may_run_here() && (unheard || facts.own_life_ended())
+        !facts.may_run_here() && (unheard || facts.permits().has(Restraint::LifeEnded))
             || unheard
                 && facts
                     .quorum()
@@ -169,7 +169,7 @@ impl Local {
         }
         self.watchdog.stop(
             &self.facts.settings,
-            self.facts.own_life_ended(),
+            self.facts.permits().has(Restraint::LifeEnded),
             &mut self.out,
         );
         let reason = format!("{} has left the cluster", self.facts.me());

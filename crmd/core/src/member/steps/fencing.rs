@@ -69,7 +69,7 @@ impl Local {
 
     /// Fences a node, or switches it on, on an operator's request without a quorum.
     pub(crate) fn fence_for(&mut self, client: ClientId, wish: FenceRequest) {
-        if wish.action.fences() && self.facts.gives_way_to_other_side() {
+        if wish.action.fences() && !self.facts.permits().may_fence() {
             let text = "this node fences nobody, because the other side of a takeover goes on: see systole status";
             return self.out.reply(client, refused(RefusalKind::Fencing, text));
         }

@@ -2,7 +2,7 @@
 
 use crate::{
     command::Severity,
-    member::{Facts, Local},
+    member::{Facts, Local, Restraint},
     sides::{Report, Speaker},
     status::HeldStatus,
 };
@@ -33,11 +33,11 @@ impl Local {
         if facts.identity.is_remote() || from.is_member && is_empty {
             return false;
         }
-        let gave_way = facts.gives_way_to_other_side();
+        let gave_way = facts.permits().yields_to_other_side();
         let mut sides = facts.sides.clone();
         sides.hear(&facts.for_sides(), from, report);
         self.facts.sides = sides;
-        if gave_way && !self.facts.gives_way_to_other_side() {
+        if gave_way && !self.facts.permits().yields_to_other_side() {
             let text = format!("the takeover that removed {} was given up", self.facts.me());
             self.out.log(Severity::Warning, text);
         }
@@ -57,28 +57,11 @@ fn runs_something(status: &HeldStatus) -> bool {
 }
 
 impl Facts {
-    /// Whether the other side of a takeover goes on instead of this one.
-    pub(crate) fn gives_way_to_other_side(&self) -> bool {
-        self.sides.gives_way(&self.for_sides())
-    }
-
-    /// Until when this coordinator of a takeover's survivors waits for the removed nodes, if it does.
-    pub(crate) fn asks_removed_until_ms(&self) -> Option<u64> {
-        self.leads?;
-        self.sides
-            .asks_until_ms(&self.for_sides(), || self.grace_ms())
-    }
-
-    /// Whether a member has a cluster that excludes this node, and goes on.
-    pub(crate) fn is_refused(&self) -> bool {
-        self.split_brain.is_refused(&self.roster()) && !self.sides.prevails(&self.for_sides())
-    }
-
     fn follows_serving_coordinator(&self) -> bool {
         let coordinator = self.coordinator().filter(|n| self.membership.is_up(n));
         let beat = coordinator.and_then(|node| self.membership.peer(node)?.beat.as_ref());
         beat.is_some_and(|beat| beat.lease_ms > 0)
             && self.lease_until().is_some_and(|end| self.ms() < end)
-            && !self.own_life_ended()
+            && !self.permits().has(Restraint::LifeEnded)
     }
 }

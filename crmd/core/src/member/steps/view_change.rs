@@ -9,9 +9,10 @@ use crate::{
     ids::{Index, NodeName, RaftId},
     input::DeviceSays,
     member::{
-        Local,
+        Local, Restraint,
         fencing::{Record, own_orders::Why},
-        view_change::{self, by_order, decide::Decision, holds::carried, pending, reinstalled},
+        holds::carried,
+        view_change::{self, by_order, decide::Decision, pending, reinstalled},
     },
     message::{Message, Proof},
     request::Request,
@@ -93,13 +94,15 @@ impl Local {
             return (!facts.has_lease() && members.all(|n| roster.is_gone(n)))
                 .then_some(Alone::ForOthers);
         }
-        if facts.is_refused() && quorum.votes_alone() || facts.gives_way_to_other_side() {
+        if facts.permits().has(Restraint::Refused) && quorum.votes_alone()
+            || facts.permits().yields_to_other_side()
+        {
             return Some(Alone::Disowned);
         }
-        if facts.asks_removed_until_ms().is_some() {
+        if facts.permits().has(Restraint::AsksRemoved) {
             return None;
         }
-        if !facts.down_by_word_only().is_empty() {
+        if facts.permits().has(Restraint::WordOnly) {
             return Some(Alone::ForPerson);
         }
         if facts.has_lease() {
@@ -170,7 +173,7 @@ impl Local {
             return;
         }
         let has_diverged = self.facts.split_brain.distrusts_log();
-        let (gone, gave_way) = (self.missing(), self.facts.gives_way_to_other_side());
+        let (gone, gave_way) = (self.missing(), self.facts.permits().yields_to_other_side());
         self.facts.sides.stop_asking();
         if has_diverged {
             self.facts.state.quarantined = None;
@@ -356,8 +359,8 @@ impl Local {
             .map(|half| half.rivals)
             .unwrap_or_default();
         let is_rival = rivals.contains(node) && !self.facts.has_lease();
-        let is_unproven =
-            self.facts.quorum().has_listened() && self.facts.down_by_word_only().contains(&node);
+        let is_unproven = self.facts.quorum().has_listened()
+            && self.facts.permits().down_by_word_only().contains(&node);
         let seen = self.facts.for_regroup();
         let is_outsider = self.view_change.regroup.awaits_word(&seen, node)
             || self

@@ -1,13 +1,15 @@
 //! The part of the replicated state that tells which generations this log has been through, and whether it may begin another.
 
-use super::holds::{self, Hold, Holds, Kind, carried::Carried, tickets};
 use crate::{
     entry::Entry,
     evaluate,
     generation::Continuation,
     ids::{NodeName, RequestId},
     level::Level,
-    member::quorum,
+    member::{
+        holds::{self, Hold, Holds, Kind, carried::Carried, tickets},
+        quorum,
+    },
     state::Replicated,
 };
 use cib::{

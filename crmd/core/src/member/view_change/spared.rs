@@ -1,13 +1,15 @@
 //! Whom the cluster does not fence on its own, on whichever ground it goes on (safety.md, 33).
 
-use super::{
-    holds::{resolved, section},
-    pending::Pending,
-};
+use super::pending::Pending;
 use crate::{
     generation::Spared,
     ids::NodeName,
-    member::{fencing::pauses::ActivePauses, log::evaluate, peers::roster::Roster},
+    member::{
+        fencing::pauses::ActivePauses,
+        holds::{resolved, section},
+        log::evaluate,
+        peers::roster::Roster,
+    },
 };
 use cib::{
     Element,

@@ -234,9 +234,9 @@ fn the_only_voter_doubts_its_log_after_a_boot_until_it_has_compared_it() {
         level: Level::THREE,
     });
     scene.raft.in_log = vec![[1].into()];
-    assert!(!guard.is_held_back(&scene.quorum(), false));
+    assert!(!guard.doubts_own_log(&scene.quorum(), false));
     scene.identity.life = life(2);
-    assert!(guard.is_held_back(&scene.quorum(), false));
+    assert!(guard.doubts_own_log(&scene.quorum(), false));
     guard.note_comparison();
     assert!(!guard.doubts_own_log(&scene.quorum(), false));
 }

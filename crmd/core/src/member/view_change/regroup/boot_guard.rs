@@ -163,12 +163,11 @@ impl BootGuard {
         Some(finding(ABSENT, node, LASTING_MS, what, next).hidden())
     }
 
-    /// Whether this node must not serve, because the others may have begun a generation without it.
-    pub(crate) fn is_held_back(&self, quorum: &Quorum<'_>, distrusts_log: bool) -> bool {
-        self.doubts_own_log(quorum, distrusts_log)
-            || !self.is_lifted
-                && quorum.may_be_left_out()
-                && !broken::is(Breakage::MinorityServesAfterABoot)
+    /// Whether the others may have begun a generation without this node.
+    pub(crate) fn may_be_left_out(&self, quorum: &Quorum<'_>) -> bool {
+        !self.is_lifted
+            && quorum.may_be_left_out()
+            && !broken::is(Breakage::MinorityServesAfterABoot)
     }
 
     /// Whether this node has booted as the only voter, and nothing but its own disk says that its log is the newest.

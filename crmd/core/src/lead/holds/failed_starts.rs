@@ -7,10 +7,10 @@ use crate::{
     generation::OUTDATING,
     history,
     ids::NodeName,
-    lead::Lead,
+    lead::Coordinator,
     member::{
         Facts,
-        view_change::holds::{self, Hold, Kind, Promotable},
+        holds::{self, Hold, Kind, Promotable},
     },
 };
 use cib::{Element, value};
@@ -50,35 +50,25 @@ pub(super) fn owns(hold: &Hold) -> bool {
     hold.id == id(&hold.resource, hold.generation)
 }
 
-impl Lead<'_> {
-    /// Brings the holds for failed starts up to date.
-    pub(super) fn failed_starts_step(&mut self) {
-        let facts = &self.local.facts;
-        let failed = failed_starts(facts);
-        let is_needed = !failed.is_empty() || facts.holds.all.iter().any(owns);
-        let cluster = is_needed.then(|| self.c.cluster_to_hold(facts, true));
-        let Some(cluster) = cluster.flatten() else {
-            self.c.held_copies = HeldCopies::default();
-            return;
-        };
-        let is_silent = |node: &&NodeName| {
-            let overdue_ms = 2 * facts.settings.heartbeat_interval_ms;
-            *node != facts.me() && facts.membership.heartbeat_ms(node) + overdue_ms < facts.ms()
-        };
-        let observed = Observed {
-            now_ms: facts.ms(),
-            lost_after_ms: facts.membership.failure_timeout_ms(),
-            failed,
-            silent: cluster.members.keys().filter(is_silent).cloned().collect(),
-        };
-        let changed = self.c.held_copies.step(&cluster, &observed);
-        if changed.is_empty() || self.c.work.changes.is_in_flight() || !self.once("", "holds") {
-            return;
-        }
-        let mut cib = self.local.facts.state.cib.clone();
-        changed.iter().for_each(|hold| holds::write(&mut cib, hold));
-        self.change_first(&cib);
-    }
+/// Returns the holds for failed starts that have to change.
+pub(super) fn changed_holds(c: &mut Coordinator, facts: &Facts) -> Vec<Hold> {
+    let failed = failed_starts(facts);
+    let is_needed = !failed.is_empty() || facts.holds.all.iter().any(owns);
+    let Some(cluster) = is_needed.then(|| c.cluster_to_hold(facts, true)).flatten() else {
+        c.held_copies = HeldCopies::default();
+        return Vec::new();
+    };
+    let is_silent = |node: &&NodeName| {
+        let overdue_ms = 2 * facts.settings.heartbeat_interval_ms;
+        *node != facts.me() && facts.membership.heartbeat_ms(node) + overdue_ms < facts.ms()
+    };
+    let observed = Observed {
+        now_ms: facts.ms(),
+        lost_after_ms: facts.membership.failure_timeout_ms(),
+        failed,
+        silent: cluster.members.keys().filter(is_silent).cloned().collect(),
+    };
+    c.held_copies.step(&cluster, &observed)
 }
 
 impl HeldCopies {

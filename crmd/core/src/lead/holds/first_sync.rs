@@ -3,7 +3,7 @@
 use crate::{
     copies::{self, Report, State},
     history,
-    member::view_change::holds::Promotable,
+    member::holds::Promotable,
     status::HeldStatus,
 };
 use cib::Element;

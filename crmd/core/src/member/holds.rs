@@ -1,7 +1,7 @@
 //! Holds: what keeps a copy that may be old from being promoted, and a ticket that may be revoked from counting (safety.md, 36).
 //!
 //! A hold only forbids. Those of promotions are ordinary constraints, as with DRBD's own fencing, so every tool shows them and a
-//! person can delete them. This file reads and writes them; `lead/view_change/holds.rs` decides when.
+//! person can delete them. This file reads and writes them; `lead/holds.rs` decides when.
 
 pub(crate) mod carried;
 pub(crate) mod tickets;

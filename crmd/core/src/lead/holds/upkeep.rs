@@ -7,7 +7,7 @@ use super::first_sync::FirstSync;
 use crate::{
     broken::{self, Omission},
     ids::NodeName,
-    member::view_change::holds::{self, Hold, Holds, Kind, Promotable, carried::Carried, tickets},
+    member::holds::{self, Hold, Holds, Kind, Promotable, carried::Carried, tickets},
 };
 use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
@@ -292,7 +292,7 @@ impl Cluster<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::member::view_change::holds::tests::configuration;
+    use crate::member::holds::tests::configuration;
 
     const DB: &str = "db-clone";
 

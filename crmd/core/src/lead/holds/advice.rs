@@ -8,11 +8,9 @@ use crate::{
     generation::STALE_DATA,
     ids::NodeName,
     member::{
+        holds::{Kind, Promotable, tickets},
         reports::concerns::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
-        view_change::{
-            holds::{Kind, Promotable, tickets},
-            takeover::names,
-        },
+        view_change::takeover::names,
     },
 };
 use cib::Element;

@@ -10,7 +10,7 @@ use crate::{
     history,
     ids::NodeName,
     lead::{cycle::planner::Planner, peers::admission::SCORE},
-    member::{Facts, view_change::holds::Promotable},
+    member::{Facts, holds::Promotable},
     recovery_without_fencing::without_instance,
 };
 use cib::Element;

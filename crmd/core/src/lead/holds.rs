@@ -1,4 +1,4 @@
-//! Begins and ends [holds](crate::member::view_change::holds) (safety.md, 36). This file gathers what `upkeep` and `advice` need to know.
+//! Begins and ends [holds](crate::member::holds) (safety.md, 36). This file gathers what `upkeep` and `advice` need to know.
 
 mod advice;
 pub(in crate::lead) mod failed_starts;
@@ -14,9 +14,9 @@ use crate::{
     lead::{Coordinator, Lead},
     level::Level,
     member::{
-        Facts,
+        Facts, Local,
+        holds::{self, Kind, Promotable, tickets},
         reports::concerns::Finding,
-        view_change::holds::{Kind, Promotable, tickets},
     },
     status::HeldStatus,
 };
@@ -32,9 +32,14 @@ impl Lead<'_> {
             self.c
                 .dirty("a copy begins or ends its wait for a promotion elsewhere");
         }
-        self.failed_starts_step();
+        let changed = failed_starts::changed_holds(self.c, &self.local.facts);
+        if !changed.is_empty() && !self.c.work.changes.is_in_flight() && self.once("", "holds") {
+            let mut cib = self.local.facts.state.cib.clone();
+            changed.iter().for_each(|hold| holds::write(&mut cib, hold));
+            self.change_first(&cib);
+        }
         let facts = &self.local.facts;
-        let ahead = self.ahead();
+        let ahead = ahead(self.local);
         let cluster = self.c.cluster_to_hold(facts, !ahead.is_empty());
         let Some(cluster) = cluster.filter(|_| !self.c.work.changes.is_in_flight()) else {
             return;
@@ -53,7 +58,7 @@ impl Lead<'_> {
                 self.local.given_up.clear();
                 self.c.dirty("nothing more is to be held");
             }
-            if self.lacks_holds() && self.once("", "holds") {
+            if are_lacking(self.local) && self.once("", "holds") {
                 self.propose(Entry::PromotionsHeld);
             }
             return;
@@ -66,24 +71,24 @@ impl Lead<'_> {
             self.change_first(&cib);
         }
     }
+}
 
-    /// Whether holds are missing without which nothing may be decided.
-    pub(in crate::lead) fn lacks_holds(&self) -> bool {
-        !self.ahead().is_empty()
-    }
+/// Whether holds are missing without which nothing may be decided.
+pub(super) fn are_lacking(local: &Local) -> bool {
+    !ahead(local).is_empty()
+}
 
-    /// The nodes that may have newer data, and that no hold awaits yet.
-    fn ahead(&self) -> BTreeSet<NodeName> {
-        let state = &self.local.facts.state;
-        let given_up = self.local.given_up.iter();
-        let removed =
-            given_up.filter(|(node, is_ahead)| **is_ahead && !state.members.contains_key(*node));
-        removed
-            .map(|(node, _)| node)
-            .chain(state.lineage.ahead())
-            .cloned()
-            .collect()
-    }
+/// The nodes that may have newer data, and that no hold awaits yet.
+fn ahead(local: &Local) -> BTreeSet<NodeName> {
+    let state = &local.facts.state;
+    let given_up = local.given_up.iter();
+    let removed =
+        given_up.filter(|(node, is_ahead)| **is_ahead && !state.members.contains_key(*node));
+    removed
+        .map(|(node, _)| node)
+        .chain(state.lineage.ahead())
+        .cloned()
+        .collect()
 }
 
 impl Coordinator {
