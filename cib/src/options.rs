@@ -293,6 +293,7 @@ options! {
     FENCING_TIMEOUT = "fencing-timeout" or "stonith-timeout", Duration, "60s": "How long one fencing attempt may take";
     FENCING_WATCHDOG_TIMEOUT = "fencing-watchdog-timeout" or "stonith-watchdog-timeout", DurationOrAutomatic, "0": "How long at least until a node with a watchdog counts as reset; negative: as long as that node says; 0: watchdogs prove nothing";
     HAVE_WATCHDOG = "have-watchdog", Boolean, "false", advanced: "Whether nodes have a watchdog (detected by the cluster)";
+    HOLD_FEATURE_LEVEL = "hold-feature-level", Boolean, "false", advanced: "Whether the feature level stays as it is after an upgrade, so that the previous version can still be installed again";
     LAST_MAN_STANDING = "last-man-standing", Boolean, "false": "Whether nodes that stop lose their votes, so that the last one can serve alone. Removing the option changes nothing, and a cluster that was created before it existed keeps true until it is set";
     LOAD_THRESHOLD = "load-threshold", Percentage, "80%": "Load above which a node runs fewer actions at once",
         unread: "node-action-limit and batch-limit limit how many actions run at once";

@@ -6,7 +6,10 @@
 //! else is checked here, against this node's copy.
 
 use cib::{Element, acl};
-use crmd_core::request::{Request, User, set_and_name};
+use crmd_core::{
+    request::{User, set_and_name},
+    v2::Request,
+};
 use tonic::Status;
 use transport::local::{self, Caller};
 
@@ -137,11 +140,7 @@ mod tests {
     }
 
     fn attribute(node: &str, name: &str) -> Request {
-        Request::Attribute {
-            node: node.into(),
-            name: name.into(),
-            value: Some("2".into()),
-        }
+        Request::attribute(node.into(), name.into(), Some("2".into()))
     }
 
     #[test]
@@ -160,14 +159,8 @@ mod tests {
             attribute("A", "other"),
             attribute("b", "other"),
             Request::Leave,
-            Request::MakeToken {
-                digest: String::new(),
-                valid_s: 1,
-            },
-            Request::ConfirmDown {
-                target: "a".into(),
-                origin: String::new(),
-            },
+            Request::make_token(String::new(), 1),
+            Request::confirm_down("a".into(), String::new()),
         ] {
             let answer = guest.check(&document, &request);
             assert!(answer.is_err(), "{request:?}: {answer:?}");

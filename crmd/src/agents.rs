@@ -16,8 +16,9 @@ use crate::{
 use crmd_core::{
     command::{AgentAction, ExecId},
     ids::Life,
-    input::{AgentOutcome, ExecStatus, Input},
+    input::{AgentOutcome, ExecStatus},
     journal::JournalRecord,
+    v2::Input,
 };
 use declared::ReportedAgents;
 use ocf_runner::{Action, OcfCode, Outcome, Runner, Status};
@@ -107,7 +108,7 @@ impl Agents {
             // A closed queue means that the daemon is stopping.
             let _ = agents
                 .events
-                .send(Event::Input(Input::AgentDone { exec, outcome }));
+                .send(Event::Input(Input::agent_done(exec, outcome)));
         });
     }
 

@@ -4,7 +4,8 @@
 use crate::calls::Calls;
 use crmd_core::{
     record::RecordKind,
-    request::{RefusalKind, Request, Response},
+    request::RefusalKind,
+    v2::{Request, Response},
 };
 use recorder::Deed;
 use transport::{join::token_id, log::Throttle};
@@ -56,11 +57,7 @@ impl AuditTrail {
     /// Nobody waits for this. Without a quorum, only this node's log gets the record.
     fn record(&self, origin: &str, kind: RecordKind, what: String) {
         let line = format!("{origin} ({kind:?}): {what}");
-        let request = Request::Record {
-            origin: origin.to_owned(),
-            kind,
-            what,
-        };
+        let request = Request::record(origin.to_owned(), kind, what);
         let calls = self.calls.clone();
         process::spawn(async move {
             let reason = match calls.call(request, None).await {
@@ -76,7 +73,9 @@ impl AuditTrail {
 /// Returns what a request asks for, if it belongs into the history and does not get there by itself.
 pub(crate) fn describe(request: &Request, is_privileged: bool) -> Option<String> {
     Some(match request {
-        Request::Attribute { node, name, value }
+        Request::Attribute {
+            node, name, value, ..
+        }
         | Request::DampenedAttribute {
             node, name, value, ..
         } if !is_privileged || CONTROLS.contains(&name.as_str()) => {
@@ -87,6 +86,7 @@ pub(crate) fn describe(request: &Request, is_privileged: bool) -> Option<String>
             resource,
             node,
             failed_only,
+            ..
         } => {
             let deed = Deed::Cleanup {
                 failed_only: *failed_only,
@@ -97,17 +97,19 @@ pub(crate) fn describe(request: &Request, is_privileged: bool) -> Option<String>
         }
         Request::ConfirmDown { target, .. } => format!("declaration that {target} is down"),
         Request::TakeOver { .. } => "takeover without a majority".to_owned(),
-        Request::ForgetFencing { target } => {
+        Request::ForgetFencing { target, .. } => {
             let target = target.as_deref().unwrap_or("all nodes");
             format!("acknowledgement of the fencing of {target}")
         }
-        Request::CancelFencing { target } => {
+        Request::CancelFencing { target, .. } => {
             format!("cancellation of the queued request to fence {target}")
         }
-        Request::MakeToken { digest, valid_s } => {
+        Request::MakeToken {
+            digest, valid_s, ..
+        } => {
             format!("new join token {}, valid for {valid_s} s", token_id(digest))
         }
-        Request::CancelToken { digest } => {
+        Request::CancelToken { digest, .. } => {
             format!("cancellation of join token {}", token_id(digest))
         }
         Request::Join {
@@ -119,8 +121,8 @@ pub(crate) fn describe(request: &Request, is_privileged: bool) -> Option<String>
             let (addresses, token) = (addresses.join(", "), token_id(digest));
             format!("join of {node} ({addresses}) with token {token}")
         }
-        Request::RemoveMember { node } => format!("removal of {node} from the cluster"),
-        Request::ChangeKeys { node, from, to } if from.generation < to.generation => {
+        Request::RemoveMember { node, .. } => format!("removal of {node} from the cluster"),
+        Request::ChangeKeys { node, from, to, .. } if from.generation < to.generation => {
             format!("new key for {node}")
         }
         _ => return None,

@@ -3,7 +3,8 @@
 use crate::events::{Event, Events};
 use crmd_core::{
     input::ClientId,
-    request::{Refusal, RefusalKind, Request as CoreRequest, Response as CoreResponse},
+    request::{Refusal, RefusalKind},
+    v2::{Request as CoreRequest, Response as CoreResponse},
 };
 use std::{
     sync::{

@@ -1,7 +1,7 @@
 //! Watches the carriers and addresses of this host's network interfaces through rtnetlink(7), and tells the core of every change.
 
 use crate::events::{Event, Events};
-use crmd_core::host::HostEvent;
+use crmd_core::{host::HostEvent, v2::Input};
 use nix::{
     errno::Errno,
     ifaddrs, libc,
@@ -71,7 +71,7 @@ fn keep_looking(mut seen: Seen, events: &Events) -> nix::Result<()> {
             // The carriers come first, because their loss excuses a monitor.
             let news = [is_news.then_some(report), seen.removals(&interfaces)];
             for event in news.into_iter().flatten() {
-                if events.send(Event::Host(event)).is_err() {
+                if events.send(Event::Input(Input::Host(event))).is_err() {
                     return Ok(());
                 }
             }

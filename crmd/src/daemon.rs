@@ -43,10 +43,10 @@ use crmd_core::{
     Identity as CoreIdentity, Node,
     entry::Member,
     ids::{Life, NodeName},
-    input::Input,
     journal::JournalRecord,
     level::Level,
     settings::Settings,
+    v2::Input,
 };
 use ocf_runner::Runner;
 use openraft::SnapshotPolicy;
@@ -296,7 +296,7 @@ async fn recovered_node(
         true => settings.following(),
         false => settings,
     };
-    let mut node = Node::new(identity, settings, machine.clock.now());
+    let mut node = Node::create(identity, settings, machine.clock.now());
     if node.is_remote() {
         crate::remote::restore(&mut node, config);
     }
@@ -611,7 +611,7 @@ impl Start<'_> {
         let peers = listen(config.ports.crmd, Callers::Members)?;
         let tasks = TaskRunner::new(&self.runner());
         let peer_routes = peer_server::routes(
-            peer_server::Host {
+            crate::peer_host::Host {
                 hello: self.hello.clone(),
                 paths: config.paths.clone(),
                 work: self.machine.work,

@@ -28,11 +28,10 @@ use crate::{
 };
 use crmd_core::{
     Node,
-    command::{Command, FenceOrder, Severity},
-    entry::Entry,
-    input::{ClientId, Input},
-    message::Message,
-    request::Response,
+    command::Severity,
+    input::ClientId,
+    sides::Standing,
+    v2::{Command, Entry, Input, Message, Response},
 };
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use tokio::sync::{oneshot, watch};
@@ -106,6 +105,8 @@ pub(crate) struct Driver {
     keeps_up_since_ms: Option<u64>,
     /// What was last published as [`transport::members::List::is_current`].
     is_current: bool,
+    /// The core's standing towards the other side of a takeover, until it is published.
+    standing: Option<Standing>,
     ending: Option<Ending>,
 }
 
@@ -119,6 +120,7 @@ impl Driver {
             recovered: false,
             keeps_up_since_ms: None,
             is_current: false,
+            standing: None,
             ending: None,
         }
     }
@@ -182,9 +184,10 @@ impl Driver {
         let setting = self.node.clock_setting();
         let address_changes = self.node.address_changes();
         let carried = self.node.carries();
-        self.node.handle(now, input);
+        self.node.take(now, input);
         if let Some((wanted, store)) = self.node.wanted_entries().zip(self.effects.raft.store()) {
-            self.node.read_ahead(now, &store.facts_in(wanted));
+            self.node
+                .take(now, Input::ReadAhead(store.facts_in(wanted)));
         }
         let pace = self.effects.raft.pace();
         pace.allow(self.node.may_stand_for_election());
@@ -195,9 +198,6 @@ impl Driver {
             .raft
             .generations()
             .support(self.node.supported_founder());
-        if self.recovered {
-            self.effects.sides.follow(&self.node);
-        }
         if address_changes != self.node.address_changes() {
             self.publish_members();
         }
@@ -226,22 +226,16 @@ impl Driver {
         });
     }
 
-    fn fence(&self, order: FenceOrder, without: &[String]) {
-        let is_resumed = self.node.resumes_fencing(&order.intent);
-        self.effects.fencing.execute(order, without, is_resumed);
-    }
-
     fn take(&mut self, event: Event) {
         match event {
             Event::Input(input) => self.take_input(input),
-            Event::Host(event) => self.node.notice(self.now(), event),
             Event::Client {
                 client,
                 request,
                 reply,
             } => {
                 self.clients.insert(client, reply);
-                let input = Input::Client { client, request };
+                let input = Input::client(client, request);
                 self.handle(input);
             }
             Event::Decided {
@@ -256,8 +250,7 @@ impl Driver {
                     }
                     self.effects.inputs.decided(run, input);
                 }
-                self.node.note_causes(run, causes);
-                self.handle(Input::Scheduled { run, decision });
+                self.handle(Input::scheduled(run, decision, Some(Box::new(causes))));
             }
             Event::Complaint { exec, lines } => {
                 if let Some(flight) = &mut self.effects.flight {
@@ -266,17 +259,11 @@ impl Driver {
             }
             Event::ClientGone { client } => {
                 if self.clients.remove(&client).is_some() {
-                    self.handle(Input::ClientGone { client });
+                    self.handle(Input::client_gone(client));
                 }
             }
             Event::Successor { successor, reply } => {
                 answer(reply, self.node.successor_asks(self.now(), successor));
-            }
-            Event::Stranger(id) => self.node.meet_stranger(id),
-            Event::Side { from, report } => {
-                if self.node.hear_side(self.now(), &from, report) {
-                    self.handle(Input::Tick);
-                }
             }
             Event::MayRejoin { reply } => answer(reply, self.node.may_rejoin()),
             Event::Snapshot { reply } => answer(reply, self.node.snapshot()),
@@ -285,7 +272,7 @@ impl Driver {
             Event::Figures { reply } => answer(reply, self.node.figures(self.now())),
             Event::Recovered => {
                 self.recovered = true;
-                self.effects.sides.follow(&self.node);
+                self.publish_standing();
                 self.publish_members();
             }
             Event::Stop(ending) => {
@@ -316,7 +303,7 @@ impl Driver {
             }
             _ => false,
         };
-        if let Input::LeaderReady { term } = input {
+        if let Input::LeaderReady { term, .. } = input {
             self.effects.raft.leads_in(term);
         }
         self.handle(input);
@@ -326,7 +313,7 @@ impl Driver {
     }
 
     fn carry_out_all(&mut self) {
-        while let Some(command) = self.node.poll_command() {
+        while let Some(command) = self.node.next_command() {
             if let Some(flight) = &mut self.effects.flight {
                 flight.command(&command, self.node.configuration());
             }
@@ -342,13 +329,15 @@ impl Driver {
     fn carry_out(&mut self, command: Command) {
         let effects = &mut self.effects;
         match command {
-            Command::Send { to, message } => {
+            Command::Send { to, message, .. } => {
                 if matches!(message, Message::Beat(_)) {
                     effects.raft.pace().beaten();
                 }
                 effects.links.send(&to, message);
             }
-            Command::ProbeHost { peer, deadline_ms } => {
+            Command::ProbeHost {
+                peer, deadline_ms, ..
+            } => {
                 let targets = effects.links.targets(&peer);
                 let network = effects.network.clone();
                 host_probe::probe(network, effects.events.clone(), peer, targets, deadline_ms);
@@ -357,14 +346,19 @@ impl Driver {
                 target,
                 in_doubt,
                 timeout_ms,
+                ..
             } => effects.fencing.ask_power(target, in_doubt, timeout_ms),
-            Command::Propose { proposal, entry } => effects.raft.propose(proposal, entry),
+            Command::Propose {
+                proposal, entry, ..
+            } => effects.raft.propose(proposal, entry),
             Command::Campaign => effects.raft.campaign(),
-            Command::TransferLeadership { to } => effects.raft.transfer(to),
-            Command::ChangeVoters { voters, learners } => effects.voters.want(voters, learners),
+            Command::TransferLeadership { to, .. } => effects.raft.transfer(to),
+            Command::ChangeVoters {
+                voters, learners, ..
+            } => effects.voters.want(voters, learners),
             Command::TakeOver(takeover) => effects.raft.take_over(takeover, effects.nets()),
             Command::FoundGeneration(founding) => effects.raft.found(founding, effects.nets()),
-            Command::AdoptLog { from, term } => {
+            Command::AdoptLog { from, term, .. } => {
                 let (net, events) = (effects.nets().to(&from), effects.events.clone());
                 effects
                     .raft
@@ -373,6 +367,7 @@ impl Driver {
             Command::FeedWatchdog {
                 until_ms,
                 is_promised,
+                ..
             } => {
                 let watchdog = effects.watchdog.as_mut();
                 if watchdog.is_some_and(|w| w.feed(&*effects.clock, until_ms, is_promised)) {
@@ -391,37 +386,51 @@ impl Driver {
                 exec,
                 record,
                 action,
+                ..
             } => {
                 self.journal(|j| j.append(&record));
                 let journal = self.effects.journal.clone();
                 self.effects.agents.run(exec, action, record, journal);
             }
-            Command::KillAgent { exec } => effects.agents.kill(exec),
-            Command::Schedule { run, cib, now_s } => {
+            Command::KillAgent { exec, .. } => effects.agents.kill(exec),
+            Command::Schedule {
+                run, cib, now_s, ..
+            } => {
                 let (events, known) = (effects.events.clone(), effects.remembered.clone());
                 schedule::run(effects.work, events, known, run, cib, now_s);
             }
             Command::Transition(progress) => effects.inputs.tell(&progress),
-            Command::Fence(order) => self.fence(order, &[]),
-            Command::FenceWithout { order, devices } => self.fence(order, &devices),
-            Command::Reply { client, response } => {
+            Command::Fence {
+                order,
+                without,
+                is_resumed,
+                ..
+            } => effects.fencing.execute(order, without, is_resumed),
+            Command::Sides(standing) => {
+                self.standing = Some(*standing);
+                self.publish_standing();
+            }
+            Command::Reply {
+                client, response, ..
+            } => {
                 if let Some(reply) = self.clients.remove(&client) {
                     answer(reply, response);
                 }
             }
-            Command::Changed { configuration } => self.publish(configuration),
+            Command::Changed { configuration, .. } => self.publish(configuration),
             Command::Alert(calls) => effects.alerts.tell(calls),
             Command::DistrustLog => self.believe(false),
             Command::TrustLog => self.believe(true),
-            Command::RenumberLife { number } => {
+            Command::RenumberLife { number, .. } => {
                 let reason = match life::renumber(&effects.state_dir, number) {
                     Ok(()) => "the boot counter was corrected".to_owned(),
                     Err(error) => error.to_string(),
                 };
                 self.ending = Some(Ending::Broken(reason));
             }
-            Command::Exit { reason } => self.ending = Some(Ending::Left(reason)),
-            Command::Log { severity, text } => log(severity, &text),
+            Command::Exit { reason, .. } => self.ending = Some(Ending::Left(reason)),
+            Command::Log { severity, text, .. } => log(severity, &text),
+            other => self.ending = Some(Ending::Broken(format!("cannot carry out {other:?}"))),
         }
     }
 
@@ -465,6 +474,13 @@ impl Driver {
         let members = self.node.members();
         self.effects.voters.set_members(&members);
         self.effects.links.set_members(&members);
+    }
+
+    /// Passes the core's standing on, but not before the log was replayed: until then it may be that of an earlier takeover.
+    fn publish_standing(&mut self) {
+        if let Some(standing) = self.standing.take_if(|_| self.recovered) {
+            self.effects.sides.follow(standing);
+        }
     }
 
     /// Publishes the member list, but not before the log was replayed: until then it names former members.

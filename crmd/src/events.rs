@@ -4,12 +4,9 @@ use cib::Element;
 use crmd_core::{
     Successor,
     command::{ExecId, RunId},
-    host::HostEvent,
-    ids::RaftId,
-    input::{ClientId, Input},
+    input::ClientId,
     metrics::Figures,
-    request::{Request, Response},
-    sides::{Report, Speaker},
+    v2::{Input, Request, Response},
     view::NodeView,
 };
 use scheduler::Decision;
@@ -20,8 +17,6 @@ use tokio::sync::{mpsc, oneshot, watch};
 pub(crate) enum Event {
     /// An input to pass to the core unchanged.
     Input(Input),
-    /// A change on this host.
-    Host(HostEvent),
     /// A request from a local caller.
     Client {
         /// The caller's number, counted by [`crate::calls::Calls`].
@@ -60,15 +55,6 @@ pub(crate) enum Event {
         successor: Successor,
         /// Where the answer goes.
         reply: oneshot::Sender<Result<(), String>>,
-    },
-    /// A machine with this Raft id has answered under a member's name, with a key that this node does not accept.
-    Stranger(RaftId),
-    /// What another node has said about its side of a takeover.
-    Side {
-        /// Who.
-        from: Speaker,
-        /// What.
-        report: Report,
     },
     /// Asks whether this node may join the other side of a takeover.
     MayRejoin {

@@ -1,20 +1,28 @@
 //! Asks this node's fencing daemon to carry out fencing whose intent is committed.
 
-use crate::events::{Event, Events};
+use crate::{
+    compat,
+    events::{Event, Events},
+};
 use cib::fencing::Action;
 use crmd_core::{
     command::FenceOrder,
     entry::Grade,
     ids::NodeName,
-    input::{DeviceSays, FenceOutcome, Input},
+    input::{DeviceSays, FenceOutcome},
+    v2::{
+        Input,
+        calls::{Answer, ToFencer},
+    },
 };
-use proto::fencing::{
-    FenceReply, FenceRequest, HistoryRequest, PowerRequest, fencing_client::FencingClient,
-};
+use proto::fencing::{HistoryRequest, PowerRequest, fencing_client::FencingClient};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
-use tonic::{metadata::MetadataValue, transport::Channel};
-use transport::local::{LocalConnector, LocalError};
+use tonic::transport::Channel;
+use transport::{
+    calls,
+    local::{LocalConnector, LocalError},
+};
 
 /// Extra time for the daemon's answer to arrive, beyond the order's own time-out.
 const ANSWER_MARGIN: Duration = Duration::from_secs(2);
@@ -51,14 +59,13 @@ impl Fencing {
 
     /// Carries out an order without these devices. The outcome arrives as an event, at the latest when the order has timed
     /// out and the daemon no longer says that it works on it. `is_resumed`: an earlier coordinator may have given it too.
-    pub(crate) fn execute(&self, order: FenceOrder, without: &[String], is_resumed: bool) {
+    pub(crate) fn execute(&self, order: FenceOrder, without: Vec<String>, is_resumed: bool) {
         let this = self.clone();
-        let device: String = without.iter().flat_map(|id| ["!", id]).collect();
         process::spawn(async move {
             let intent = order.intent.clone();
             let outcome = tokio::select! {
                 biased;
-                outcome = this.ask(order.clone(), device, is_resumed) => outcome,
+                outcome = this.ask(order.clone(), without, is_resumed) => outcome,
                 waited = this.wait_for(&order) => failed(format!(
                     "the fencing daemon did not answer within {} ms",
                     waited.as_millis()
@@ -67,7 +74,7 @@ impl Fencing {
             // A closed queue means that the daemon is stopping.
             let _ = this
                 .events
-                .send(Event::Input(Input::FenceDone { intent, outcome }));
+                .send(Event::Input(Input::fence_done(intent, outcome)));
         });
     }
 
@@ -81,10 +88,10 @@ impl Fencing {
         while let Ok(works) = timeout_at(end, self.works_on(&order.target)).await {
             if works == Some(true) {
                 end = end.max(Instant::now() + Duration::from_millis(GOES_ON_MS));
-                let _ = self.events.send(Event::Input(Input::FenceGoesOn {
-                    intent: order.intent.clone(),
-                    within_ms: 2 * GOES_ON_MS,
-                }));
+                let _ = self.events.send(Event::Input(Input::fence_goes_on(
+                    order.intent.clone(),
+                    2 * GOES_ON_MS,
+                )));
             }
             sleep_until(end.min(Instant::now() + ASK_AGAIN)).await;
             if Instant::now() >= end {
@@ -118,7 +125,7 @@ impl Fencing {
             // A closed queue means that the daemon is stopping.
             let _ = this
                 .events
-                .send(Event::Input(Input::PowerSaid { peer, said }));
+                .send(Event::Input(Input::power_said(peer, said)));
         });
     }
 
@@ -149,7 +156,7 @@ impl Fencing {
         }
     }
 
-    async fn ask(&self, order: FenceOrder, device: String, is_resumed: bool) -> FenceOutcome {
+    async fn ask(&self, order: FenceOrder, without: Vec<String>, is_resumed: bool) -> FenceOutcome {
         let channel = match self.connect_for(&order).await {
             Ok(channel) => channel,
             Err(error) => {
@@ -157,48 +164,45 @@ impl Fencing {
                 return FenceOutcome::Unreachable { reason };
             }
         };
-        let mut request = tonic::Request::new(FenceRequest {
-            intent: order.intent,
-            target: order.target.to_string(),
-            life_number: order.life_number,
-            action: order.action,
-            timeout_ms: order.timeout_ms,
-            delay_ms: order.delay_ms,
-            term: order.term,
-            relayed: false,
-            origin: order.origin,
-            device,
-            at_once: order.at_once,
-        });
-        if is_resumed {
-            let headers = request.metadata_mut();
-            headers.insert(proto::RESUMED_HEADER, MetadataValue::from_static("1"));
-        }
-        match FencingClient::new(channel).execute(request).await {
-            Ok(reply) => self.outcome(reply.into_inner()),
-            Err(status) => failed(status.message().to_owned()),
-        }
+        let call = ToFencer::execute(order.clone(), without.clone(), is_resumed);
+        let answer = match calls::call(channel.clone(), &call).await.transpose() {
+            Some(answer) => answer,
+            None => compat::execute(channel, order, &without, is_resumed).await,
+        };
+        answer.map_or_else(
+            |status| failed(status.message().to_owned()),
+            |answer| self.outcome(answer),
+        )
     }
 
-    fn outcome(&self, reply: FenceReply) -> FenceOutcome {
-        if !reply.done {
-            return failed(reply.reason);
-        }
-        let Some(grade) = grade(&reply.grade) else {
+    fn outcome(&self, answer: Answer) -> FenceOutcome {
+        let Answer::Fenced {
+            grade: word,
+            device,
+            by,
+            failures,
+            ..
+        } = answer
+        else {
+            return failed(format!("the fencing daemon answered {answer:?}"));
+        };
+        let Some(word) = word else {
+            return failed(failures);
+        };
+        let Some(grade) = grade(&word) else {
             return failed(format!(
-                "the fencing daemon confirmed with the unknown grade '{}'",
-                reply.grade
+                "the fencing daemon confirmed with the unknown grade '{word}'"
             ));
         };
-        let by = match reply.by_node.as_str() {
+        let by = match by.as_str() {
             "" => self.own.clone(),
             node => node.into(),
         };
         FenceOutcome::Confirmed {
             grade,
-            device: reply.device,
+            device,
             by,
-            tried: reply.reason,
+            tried: failures,
         }
     }
 }

@@ -13,9 +13,9 @@ pub(crate) use writer::Tape;
 use cib::Element;
 use crmd_core::{
     Node,
-    command::{Command, ExecId, Severity},
+    command::{ExecId, Severity},
     ids::Now,
-    input::Input,
+    v2::{Command, Input},
 };
 use recorder::{Observer, What};
 use writer::{Job, State};
@@ -76,8 +76,8 @@ impl Flight {
     /// Sees an input before the core does. `cib` is the core's configuration. `is_fresh`: the log is not being replayed.
     pub(crate) fn input(&mut self, input: &Input, cib: &Element, is_fresh: bool) {
         let now_ms = self.tape.clock.now_ms();
-        if let Input::Applied { index, entry } = input {
-            let events = self.observer.applied(now_ms, *index, entry, is_fresh);
+        if let Input::Applied { index, entry, .. } = input {
+            let events = self.observer.see_entry(now_ms, *index, entry, is_fresh);
             if !events.is_empty() {
                 let events = events.into_iter().map(|event| {
                     let details = self.observer.details(&event.what, cib);
@@ -86,7 +86,7 @@ impl Flight {
                 self.tape.send(Job::Committed(events.collect()));
             }
         }
-        if let Some(what) = self.observer.input(now_ms, input) {
+        if let Some(what) = self.observer.see_input(now_ms, input) {
             self.record(now_ms, what, cib);
         }
         self.has_new_signs |= matches!(input, Input::AgentDone { .. });
@@ -114,7 +114,7 @@ impl Flight {
             _ => false,
         };
         let now_ms = self.tape.clock.now_ms();
-        if let Some(what) = self.observer.command(now_ms, command) {
+        if let Some(what) = self.observer.see_command(now_ms, command) {
             if matches!(what, What::Decided { .. }) {
                 self.decided_ms = Some(now_ms);
             }

@@ -2,11 +2,7 @@
 //! and supervisor, all at once, on every address (safety.md, 3).
 
 use crate::events::{Event, Events};
-use crmd_core::{
-    entry::Ports,
-    ids::NodeName,
-    input::{HostFinding, Input},
-};
+use crmd_core::{entry::Ports, ids::NodeName, input::HostFinding, v2::Input};
 use futures::future::join_all;
 use std::{
     io::ErrorKind,
@@ -57,7 +53,7 @@ pub(crate) fn probe(
         let finding = find(&*network, &targets, Duration::from_millis(deadline_ms)).await;
         tracing::info!(%peer, ?finding, "probed the host for daemons that still answer");
         // A closed queue means that the daemon is stopping.
-        let _ = events.send(Event::Input(Input::HostProbed { peer, finding }));
+        let _ = events.send(Event::Input(Input::host_probed(peer, finding)));
     });
 }
 

@@ -9,8 +9,8 @@ use crate::{
 use crmd_core::{
     Successor,
     entry::{Member as CoreMember, Ports as CorePorts},
-    request::{Request, Response},
     state::Replicated,
+    v2::{Request, Response},
 };
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -53,27 +53,29 @@ impl Admissions {
 impl Admission for Admissions {
     async fn remove(&self, named: &Named) -> Result<(), String> {
         let node = named.node.as_str().into();
-        match self.call(Request::RemoveMember { node }).await? {
+        match self.call(Request::remove_member(node)).await? {
             Response::Refused(refusal) => Err(refusal.text),
             _ => Ok(()),
         }
     }
 
     async fn admit(&self, applicant: Applicant) -> Result<Admitted, String> {
-        let request = Request::Join {
-            digest: applicant.digest,
-            key: applicant.key,
-            node: applicant.node.as_str().into(),
-            addresses: applicant
+        let request = Request::join(
+            applicant.digest,
+            applicant.key,
+            applicant.node.as_str().into(),
+            applicant
                 .addresses
                 .iter()
                 .map(ToString::to_string)
                 .collect(),
-            ports: to_core(applicant.ports),
-            witness: applicant.witness,
-        };
+            to_core(applicant.ports),
+            applicant.witness,
+        );
         match self.call(request).await? {
-            Response::Joined { member, members } => Ok(Admitted {
+            Response::Joined {
+                member, members, ..
+            } => Ok(Admitted {
                 raft_id: member.raft_id,
                 members: members.iter().map(from_core).collect::<Result<_, _>>()?,
             }),
@@ -100,7 +102,7 @@ impl Tokens for Admissions {
 
     async fn record(&self, digest: String, valid: Duration) -> Result<(), String> {
         let valid_s = valid.as_secs();
-        match self.call(Request::MakeToken { digest, valid_s }).await? {
+        match self.call(Request::make_token(digest, valid_s)).await? {
             Response::Refused(refusal) => Err(refusal.text),
             _ => Ok(()),
         }
@@ -146,14 +148,14 @@ pub(crate) async fn tell_key(named: Named, members: Members, calls: Calls) {
         own.is_some_and(|m| m.key.is_none())
     };
     while lists.wait_for(unknown).await.is_ok() {
-        let request = Request::Join {
-            digest: String::new(),
-            key: named.key.clone(),
-            node: named.node.as_str().into(),
-            addresses: Vec::new(),
-            ports: CorePorts::default(),
-            witness: false,
-        };
+        let request = Request::join(
+            String::new(),
+            named.key.clone(),
+            named.node.as_str().into(),
+            Vec::new(),
+            CorePorts::default(),
+            false,
+        );
         let answer = calls.call(request, None).await;
         tracing::debug!(?answer, "told the cluster this node's key");
         let known = lists.wait_for(|list| !unknown(list));

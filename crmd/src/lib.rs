@@ -1,7 +1,7 @@
 //! The node daemon: connects the pure core in `crmd-core` to the network, Raft, the disk and signals.
 //!
-//! Code here only translates: an event becomes an [`crmd_core::input::Input`], and each
-//! [`crmd_core::command::Command`] is carried out in order (`driver`). The core makes the decisions.
+//! Code here only translates: an event becomes an [`crmd_core::v2::Input`], and each
+//! [`crmd_core::v2::Command`] is carried out in order (`driver`). The core makes the decisions.
 
 mod acl;
 mod agents;
@@ -11,6 +11,7 @@ mod calls;
 mod carried;
 mod carriers;
 mod cib_file;
+mod compat;
 mod corosync_conf;
 pub mod daemon;
 mod driver;
@@ -30,6 +31,7 @@ mod log_mark;
 mod log_store;
 pub mod machine;
 mod metrics;
+mod peer_host;
 mod peer_link;
 mod peer_server;
 mod properties;

@@ -9,7 +9,8 @@ use crate::{
 };
 use crmd_core::{
     ids::NodeName,
-    request::{PRIVATE, Request, Response},
+    request::PRIVATE,
+    v2::{Request, Response},
 };
 use recorder::What;
 use std::time::Duration;
@@ -34,11 +35,11 @@ pub(crate) async fn tell(own: NodeName, links: Links, calls: Calls, tape: Option
         if !lasts || said.as_ref() == Some(&now) {
             continue;
         }
-        let request = Request::Attribute {
-            node: own.clone(),
-            name: format!("{PRIVATE}{}", links_down::ATTRIBUTE),
-            value: now.clone(),
-        };
+        let request = Request::attribute(
+            own.clone(),
+            format!("{PRIVATE}{}", links_down::ATTRIBUTE),
+            now.clone(),
+        );
         match calls.call(request, None).await {
             Ok(Response::Refused(_)) => {}
             Ok(_) => said = Some(now),

@@ -14,8 +14,7 @@ use crate::{
 use crmd_core::{
     entry::Member,
     ids::{NodeName, RaftId},
-    input::Input,
-    message::Message,
+    v2::{Input, Message},
 };
 use prost::bytes::Bytes;
 use std::{
@@ -209,10 +208,10 @@ impl Links {
             let event = match news {
                 News::Closed => {
                     tracing::info!(%peer, "the peer closed the last connection");
-                    Event::Input(Input::LinkClosed { peer })
+                    Event::Input(Input::link_closed(peer))
                 }
-                News::Disowned => Event::Input(Input::Disowned { by: peer }),
-                News::Stranger(id) => Event::Stranger(id),
+                News::Disowned => Event::Input(Input::disowned(peer)),
+                News::Stranger(id) => Event::Input(Input::met_stranger(id)),
             };
             // A closed queue means that the daemon is stopping.
             let _ = events.send(event);

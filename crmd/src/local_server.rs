@@ -11,7 +11,8 @@ use crate::{
 };
 use cib::{Element, xpath::check_cheap};
 use crmd_core::{
-    request::{Request as CoreRequest, Response as CoreResponse},
+    request,
+    v2::{Request as CoreRequest, Response as CoreResponse},
     view::NodeView,
 };
 use futures::{Stream, StreamExt};
@@ -79,12 +80,25 @@ impl Client {
     ///
     /// # Errors
     /// The daemon has stopped or is stopping.
-    pub async fn call(
+    pub async fn request(
         &self,
         request: CoreRequest,
         limit: Duration,
     ) -> Result<CoreResponse, Status> {
         self.calls.call(request, Some(limit)).await
+    }
+
+    /// The released form of [`Self::request`].
+    ///
+    /// # Errors
+    /// The daemon has stopped or is stopping.
+    pub async fn call(
+        &self,
+        request: request::Request,
+        limit: Duration,
+    ) -> Result<request::Response, Status> {
+        let answer = self.request(request.into(), limit).await?.released();
+        answer.ok_or_else(|| Status::internal("the answer has no released form"))
     }
 
     /// Returns the node's own state.
@@ -232,7 +246,7 @@ fn origin_of(request: &mut CoreRequest) -> Option<&mut String> {
         CoreRequest::Cib(change) => Some(&mut change.origin),
         CoreRequest::Fence { origin, .. }
         | CoreRequest::ConfirmDown { origin, .. }
-        | CoreRequest::TakeOver { origin }
+        | CoreRequest::TakeOver { origin, .. }
         | CoreRequest::Record { origin, .. }
         | CoreRequest::PauseFencing { origin, .. }
         | CoreRequest::ResumeFencing { origin, .. } => Some(origin),

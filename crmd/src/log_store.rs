@@ -25,7 +25,7 @@ use crate::{
     realtime,
 };
 pub(crate) use copy::LogCopy;
-use crmd_core::entry::Entry;
+use crmd_core::v2::Entry;
 pub use disk::{Disk, SimulatedDisk};
 use openraft::{
     EntryPayload, LogState, OptionalSend, RaftLogReader,
@@ -617,9 +617,9 @@ mod tests {
     pub(super) fn entry(index: u64) -> LogEntry {
         LogEntry {
             log_id: LogId::new_term_index(1, index),
-            payload: EntryPayload::Normal(Fact(crmd_core::entry::Entry::MemberRemoved {
-                node: format!("node-{index}").as_str().into(),
-            })),
+            payload: EntryPayload::Normal(Fact(crmd_core::v2::Entry::member_removed(
+                format!("node-{index}").as_str().into(),
+            ))),
         }
     }
 

@@ -1,18 +1,18 @@
 //! Serves calls from the other members. A caller is identified by its certificate, never by what it says, and
-//! nothing is accepted on a connection before its greeting.
+//! nothing but the calls about a takeover is accepted on a connection before its greeting.
 
 use crate::{
+    compat,
     events::{Event, Events},
     flight::Tape,
     links::Links,
     local_server::Client,
-    machine::Work,
+    peer_host::Host,
     raft_control::RaftControl,
     raft_forms::{self, AppendReply, HasForm},
     raft_net::{self, MAX_MESSAGE_BYTES},
     raft_types::{Snapshot, SnapshotMeta, TypeConfig, Vote},
     rejoin,
-    sides::Sides,
     state_machine::Raft,
     takeover,
     tasks::TaskRunner,
@@ -21,25 +21,31 @@ use crate::{
 use crmd_core::{
     generation,
     ids::{Life, NodeName},
-    input::Input,
     level::Level,
     message::PeerIdentity,
+    v2::Input,
 };
 use futures::{Stream, StreamExt};
 use openraft::{
     raft::{AppendEntriesRequest, AppendError, VoteRequest, VoteResponse},
     vote::RaftLeaderId,
 };
-use proto::peer::{
-    Ack, Envelope, Hello, Holdings, Lines, RaftMessage, ReadReply, ReadRequest,
-    peer_server::{Peer, PeerServer},
-    raft_server::{Raft as RaftService, RaftServer},
-    reader_server::{Reader, ReaderServer},
-    recorder_server::{Recorder, RecorderServer},
-};
 use proto::tasks::{
     Outcome, Task,
     performer_server::{Performer, PerformerServer},
+};
+use proto::{
+    calls::{
+        Body,
+        calls_server::{Calls, CallsServer},
+    },
+    peer::{
+        Ack, Envelope, Hello, Holdings, Lines, RaftMessage, ReadReply, ReadRequest,
+        peer_server::{Peer, PeerServer},
+        raft_server::{Raft as RaftService, RaftServer},
+        reader_server::{Reader, ReaderServer},
+        recorder_server::{Recorder, RecorderServer},
+    },
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -50,8 +56,7 @@ use std::{
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming, service::Routes};
 use transport::{
-    config::Paths,
-    hardware, hello,
+    calls, hardware, hello,
     identity::Named,
     log::{Throttle, one_line},
     members::{List, Members},
@@ -133,17 +138,6 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What this node needs to answer a greeting, or a remote node that reads.
-#[derive(Debug)]
-pub(crate) struct Host {
-    pub(crate) hello: Hello,
-    pub(crate) paths: Paths,
-    pub(crate) work: Work,
-    /// What remote nodes read.
-    pub(crate) client: Client,
-    pub(crate) sides: Sides,
-}
-
 /// Returns the services.
 pub(crate) fn routes(
     host: Host,
@@ -154,7 +148,8 @@ pub(crate) fn routes(
     tape: Option<Tape>,
     runner: TaskRunner,
 ) -> Routes {
-    let gate = Gate::new(members);
+    let (gate, host) = (Gate::new(members), Arc::new(host));
+    let calls = CallsServer::new(SideCalls(host.clone()));
     let tasks = PerformerServer::new(TaskCalls {
         runner,
         gate: gate.clone(),
@@ -189,6 +184,20 @@ pub(crate) fn routes(
         .add_service(recorder)
         .add_service(tasks)
         .add_service(reader)
+        .add_service(calls)
+}
+
+/// These need no greeting, because the caller may be no member any more.
+#[derive(Debug)]
+struct SideCalls(Arc<Host>);
+
+#[tonic::async_trait]
+impl Calls for SideCalls {
+    async fn call(&self, request: Request<Body>) -> Result<Response<Body>, Status> {
+        let caller = &tls::peer(request.extensions())?.named;
+        let call = calls::read(request.get_ref())?;
+        calls::answer(&rejoin::serve(&self.0, caller, call).await?)
+    }
 }
 
 #[derive(Debug)]
@@ -248,7 +257,7 @@ impl Recorder for RecorderCalls {
 struct PeerCalls {
     /// For each Raft id, the boot and the incarnation that have greeted last.
     runs: Mutex<BTreeMap<u64, (String, u64)>>,
-    host: Host,
+    host: Arc<Host>,
     events: Events,
     links: Links,
     gate: Gate,
@@ -287,7 +296,7 @@ fn take(events: &Events, caller: &Caller, envelope: &Envelope) -> Result<(), Sta
     };
     let from = from.clone();
     events
-        .send(Event::Input(Input::Received { from, message }))
+        .send(Event::Input(Input::received(from, message)))
         .map_err(|_| Status::unavailable("the daemon is stopping"))
 }
 
@@ -297,14 +306,14 @@ fn greeting(from: &str, request: &Request<Hello>) -> Input {
         number: hello.life_number,
         id: hello.life_id.clone(),
     };
-    Input::Greeted {
-        from: from.into(),
-        daemon: PeerIdentity {
+    Input::greeted(
+        from.into(),
+        PeerIdentity {
             life,
             incarnation: hello.incarnation,
         },
-        member: wire::caller_of(request),
-    }
+        wire::caller_of(request),
+    )
 }
 
 impl PeerCalls {
@@ -373,27 +382,26 @@ impl Peer for PeerCalls {
     async fn greet(&self, request: Request<Hello>) -> Result<Response<Hello>, Status> {
         let caller = &tls::peer(request.extensions())?.named;
         self.gate.members.wait_for_list().await;
-        self.host.sides.hear(caller, request.metadata());
+        if !compat::uses_headers(request.get_ref()) {
+            return self.accept(&request).map(Response::new);
+        }
+        let (sides, headers) = (&self.host.sides, request.metadata());
+        sides.hear(caller, compat::report_in(headers));
         let answer = match *request.get_ref() == Hello::default() {
-            true => {
-                let (host, headers) = (&self.host, request.metadata());
-                let done = rejoin::serve(
-                    &host.client,
-                    &host.paths,
-                    host.work,
-                    &host.hello.node,
-                    caller,
-                    headers,
-                );
-                done.await.map(|()| Hello::default())
-            }
+            true => match compat::call_in(headers) {
+                Some(call) => rejoin::serve(&self.host, caller, call)
+                    .await
+                    .map(|_| Hello::default()),
+                None => Ok(Hello::default()),
+            },
             false => self.accept(&request),
         };
         let mut answer = answer.map(Response::new);
-        self.host.sides.tell(match &mut answer {
+        let headers = match &mut answer {
             Ok(response) => response.metadata_mut(),
             Err(refusal) => refusal.metadata_mut(),
-        });
+        };
+        compat::add_report(headers, &sides.report());
         answer
     }
 

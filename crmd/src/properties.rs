@@ -9,8 +9,9 @@ use cib::{
     options::{BOOTSTRAP as SET, cluster},
 };
 use crmd_core::{
-    request::{CibChange, Request, Response},
+    request::CibChange,
     software::OF_COORDINATOR,
+    v2::{Request, Response},
 };
 
 /// Runs as long as the daemon does. `new_cluster` is the name of the cluster if this daemon is creating it.

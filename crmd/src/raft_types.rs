@@ -2,8 +2,9 @@
 //! term, so the term alone tells which coordinator is the newer one (safety.md, 7).
 
 use crmd_core::{
-    entry::{Entry as FactEntry, Member, Ports},
+    entry::{Member, Ports},
     ids::RaftId,
+    v2::Entry as FactEntry,
 };
 use openraft::{impls::leader_id_std, type_config::alias};
 use serde::{Deserialize, Serialize};
@@ -78,13 +79,8 @@ mod tests {
 
     #[test]
     fn an_entry_is_logged_without_its_content() {
-        let change = FactEntry::Cib {
-            requests: Vec::new(),
-            patch: r#"<nvpair name="password" value="hunter2"/>"#.to_owned(),
-            digest: String::new(),
-            records: Vec::new(),
-            origin: String::new(),
-        };
+        let patch = r#"<nvpair name="password" value="hunter2"/>"#.to_owned();
+        let change = FactEntry::cib(Vec::new(), patch, String::new(), Vec::new(), String::new());
         assert_eq!(Fact(change).to_string(), "Cib");
     }
 }

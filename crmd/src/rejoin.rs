@@ -1,16 +1,18 @@
-//! Serves `systole cluster rejoin`, whose calls are greetings with nothing but a header (safety.md, 21).
+//! Serves the calls between the two sides of a takeover, and those of `systole cluster rejoin` (safety.md, 21).
 //!
 //! Must never obey anybody but a full member in this node's own list. So a removed node cannot let itself in, and cannot make a
 //! survivor join another cluster.
 
-use crate::{events::Event, join::Admissions, local_server::Client, machine::Work};
-use crmd_core::sides::{INVITATION_FILE, INVITATION_HEADER, TOKEN_HEADER};
+use crate::{events::Event, join::Admissions, peer_host::Host};
+use crmd_core::{
+    sides::INVITATION_FILE,
+    v2::calls::{Answer, ToMember},
+};
 use rustix::process::{Pid, Signal, kill_process};
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tonic::{Status, metadata::MetadataMap};
+use tonic::Status;
 use transport::{
-    config::Paths,
     corosync::Tokens,
     durable,
     identity::{Named, files},
@@ -20,42 +22,37 @@ use transport::{
 /// How long a token is valid that a member has asked for.
 const VALID: Duration = Duration::from_secs(300);
 
-/// Does what the headers ask for, if anything. `own` is this node's name.
-pub(crate) async fn serve(
-    client: &Client,
-    paths: &Paths,
-    work: Work,
-    own: &str,
-    caller: &Named,
-    headers: &MetadataMap,
-) -> Result<(), Status> {
-    let text = |name: &str| Some(headers.get(name)?.to_str().ok()?.to_owned());
-    let (invitation, digest) = (text(INVITATION_HEADER), text(TOKEN_HEADER));
-    if invitation.is_none() && digest.is_none() {
-        return Ok(());
+/// Answers a call from a node that has a certificate of the cluster's CA.
+pub(crate) async fn serve(host: &Host, caller: &Named, call: ToMember) -> Result<Answer, Status> {
+    let members = &host.client.members;
+    members.wait_for_list().await;
+    if let ToMember::ExchangeSides { report, .. } = call {
+        host.sides.hear(caller, report);
+        return Ok(Answer::side(host.sides.report()));
     }
-    client.members.admit_full(caller)?;
-    client.members.listed(caller)?;
-    let done = match (invitation, digest) {
-        (Some(invitation), _) => accept(client, paths, work, own, invitation).await,
-        (_, Some(digest)) if paths.identity_dir.join(files::CA_KEY).exists() => {
-            Admissions::new(client.calls.clone())
-                .record(digest, VALID)
-                .await
-        }
-        _ => Err(format!("{own} does not have the key of the cluster's CA")),
+    members.admit_full(caller)?;
+    members.listed(caller)?;
+    let done = match call {
+        ToMember::Invite { address, token, .. } => accept(host, format!("{address} {token}")).await,
+        ToMember::MakeToken { digest, .. } => make_token(host, digest).await,
+        _ => return Err(transport::calls::unknown()),
     };
-    done.map_err(Status::failed_precondition)
+    done.map(|()| Answer::Done)
+        .map_err(Status::failed_precondition)
+}
+
+async fn make_token(host: &Host, digest: String) -> Result<(), String> {
+    if !host.paths.identity_dir.join(files::CA_KEY).exists() {
+        let own = &host.hello.node;
+        return Err(format!("{own} does not have the key of the cluster's CA"));
+    }
+    let admissions = Admissions::new(host.client.calls.clone());
+    admissions.record(digest, VALID).await
 }
 
 /// Leaves the invitation to the supervisor, which starts anew, finds it, and replaces the membership and the daemons.
-async fn accept(
-    client: &Client,
-    paths: &Paths,
-    work: Work,
-    own: &str,
-    mut invitation: String,
-) -> Result<(), String> {
+async fn accept(host: &Host, mut invitation: String) -> Result<(), String> {
+    let (client, paths, own) = (&host.client, &host.paths, &host.hello.node);
     let (reply, answer) = oneshot::channel();
     // If the queue is closed, so is the channel for the answer.
     let _ = client.calls.send(Event::MayRejoin { reply });
@@ -72,7 +69,9 @@ async fn accept(
     let supervisor = holder.and_then(|pid| Pid::from_raw(pid.try_into().ok()?));
     let supervisor = supervisor.ok_or_else(|| format!("no supervisor is running on {own}"))?;
     let file = paths.run_dir.join(INVITATION_FILE);
-    let written = work.start(move || durable::write(&file, invitation.as_bytes(), 0o600));
+    let written = host
+        .work
+        .start(move || durable::write(&file, invitation.as_bytes(), 0o600));
     written
         .await
         .map_err(|e| e.to_string())?

@@ -6,7 +6,8 @@ use crate::{events::Snapshot, local_server::Client};
 use cib::{Element, secrets, store::read_secret};
 use crmd_core::{
     ids::NodeName,
-    request::{PRIVATE, Request, Response},
+    request::PRIVATE,
+    v2::{Request, Response},
     view::MISSING_SECRETS,
 };
 use std::{
@@ -55,11 +56,11 @@ pub(crate) async fn tell(own: NodeName, dir: PathBuf, client: Client) {
         let now = missing(&dir, &wanted);
         let lasts = seen.replace(now.clone()) == Some(now.clone());
         if lasts && said.as_ref() != Some(&now) {
-            let request = Request::Attribute {
-                node: own.clone(),
-                name: format!("{PRIVATE}{MISSING_SECRETS}"),
-                value: now.clone(),
-            };
+            let request = Request::attribute(
+                own.clone(),
+                format!("{PRIVATE}{MISSING_SECRETS}"),
+                now.clone(),
+            );
             match client.calls.call(request, None).await {
                 Ok(Response::Refused(_)) => {}
                 Ok(_) => said = Some(now),

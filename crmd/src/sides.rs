@@ -7,9 +7,9 @@ use crate::{
     machine::Work,
 };
 use crmd_core::{
-    Node,
     entry::Member,
-    sides::{MEMORY_FILE, Memory, Report, Speaker},
+    sides::{MEMORY_FILE, Memory, Report, Speaker, Standing},
+    v2::Input,
 };
 use futures::future::join_all;
 use std::{io::ErrorKind, time::Duration};
@@ -17,11 +17,8 @@ use tokio::{
     sync::watch,
     time::{sleep, timeout},
 };
-use tonic::metadata::{BinaryMetadataValue, MetadataMap};
-use transport::{checked, config::Paths, identity::Named, log::Throttle, members::Members};
 
-/// The header of a greeting and of its answer that holds a [`Report`], in JSON. Older programs ignore it.
-const REPORT_HEADER: &str = "systole-side-bin";
+use transport::{checked, config::Paths, identity::Named, log::Throttle, members::Members};
 
 /// The pause between two rounds of questions, and between two attempts to write the file.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -32,14 +29,7 @@ pub(crate) struct Sides {
     events: Events,
     members: Members,
     /// `None` until the log has been replayed.
-    latest: watch::Sender<Option<Latest>>,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-struct Latest {
-    report: Report,
-    memory: Memory,
-    to_ask: Vec<Member>,
+    latest: watch::Sender<Option<Standing>>,
 }
 
 impl Sides {
@@ -51,43 +41,32 @@ impl Sides {
         }
     }
 
-    /// Takes what the core says after an input.
-    pub(crate) fn follow(&self, node: &Node) {
-        let now = Some(Latest {
-            report: node.side_report(),
-            memory: node.side_memory(),
-            to_ask: node.sides_to_ask(),
-        });
-        if *self.latest.borrow() != now {
-            self.latest.send_replace(now);
-        }
+    /// Takes what the core has said.
+    pub(crate) fn follow(&self, standing: Standing) {
+        self.latest.send_replace(Some(standing));
     }
 
-    /// Puts this node's report among these headers.
-    pub(crate) fn tell(&self, headers: &mut MetadataMap) {
-        if let Some(latest) = &*self.latest.borrow()
-            && let Ok(json) = serde_json::to_vec(&latest.report)
-        {
-            headers.insert_bin(REPORT_HEADER, BinaryMetadataValue::from_bytes(&json));
-        }
+    /// Returns what this node tells others.
+    pub(crate) fn report(&self) -> Report {
+        let latest = self.latest.borrow();
+        latest
+            .as_ref()
+            .map(|it| it.report.clone())
+            .unwrap_or_default()
     }
 
-    /// Passes the report among these headers to the core. A remote node is believed only about itself (safety.md, 45).
-    pub(crate) fn hear(&self, from: &Named, headers: &MetadataMap) {
+    /// Passes another node's report to the core. A remote node is believed only about itself (safety.md, 45).
+    pub(crate) fn hear(&self, from: &Named, report: Report) {
         let is_member = self.members.check(from).is_ok();
-        let is_asked = |latest: &Latest| latest.to_ask.iter().any(|m| *m.node == *from.node);
+        let is_asked = |latest: &Standing| latest.to_ask.iter().any(|m| *m.node == *from.node);
         if from.is_remote() || !is_member && !self.latest.borrow().iter().any(is_asked) {
             return;
         }
-        let json = headers
-            .get_bin(REPORT_HEADER)
-            .and_then(|v| v.to_bytes().ok());
-        let report = json.and_then(|json| serde_json::from_slice(&json).ok());
+        let from = Speaker::new(from.node.as_str().into(), from.key.clone(), is_member);
         // A closed queue means that the daemon is stopping.
-        let _ = self.events.send(Event::Side {
-            from: Speaker::new(from.node.as_str().into(), from.key.clone(), is_member),
-            report: report.unwrap_or_default(),
-        });
+        let _ = self
+            .events
+            .send(Event::Input(Input::side_heard(from, report)));
     }
 
     /// Exchanges reports with the nodes that the core names, until the daemon stops. News is told without a pause.

@@ -6,31 +6,28 @@ use crate::{
     log_store::Health,
     raft_timers::Pace,
 };
-use crmd_core::{host::HostEvent, input::Input};
+use crmd_core::v2::Input;
 use std::time::Duration;
 
 /// Runs until the daemon stops. A write that takes longer than `stall` counts as trouble.
 pub(crate) async fn watch(health: Health, pace: Pace, stall: Duration, events: Events) {
     let mut last_trouble = None;
     let mut steps_back = false;
-    let _ = events.send(Event::Host(HostEvent::LogIsWritable(true)));
+    let _ = events.send(Event::Input(Input::LogIsWritable(true)));
     loop {
         let stalled = health.writing_for().filter(|taken| *taken >= stall);
         if stalled.is_some() != steps_back {
             steps_back = stalled.is_some();
             pace.hold(steps_back);
             // A closed queue means that the daemon is stopping.
-            let _ = events.send(Event::Host(HostEvent::LogIsWritable(!steps_back)));
+            let _ = events.send(Event::Input(Input::LogIsWritable(!steps_back)));
         }
         let trouble = health
             .trouble()
             .or_else(|| stalled.map(|_| slow_words(stall)));
         if trouble != last_trouble {
             last_trouble.clone_from(&trouble);
-            if events
-                .send(Event::Input(Input::Storage { trouble }))
-                .is_err()
-            {
+            if events.send(Event::Input(Input::storage(trouble))).is_err() {
                 return;
             }
         }

@@ -14,9 +14,9 @@ use crate::{
     state_machine::Raft,
 };
 use crmd_core::{
-    command::Takeover,
     generation::{self, Founding},
     ids::{RaftId, Term},
+    v2::Takeover,
 };
 use openraft::{
     RaftNetworkFactory, RaftNetworkV2,
@@ -106,7 +106,7 @@ pub(crate) async fn found(raft: &Raft, founding: Founding, nets: RaftNets) -> Re
         .iter()
         .map(|m| (m.raft_id, m.into()))
         .collect();
-    force(raft, held, founding.into_takeover(*raft.node_id()), nets).await
+    force(raft, held, founding.takeover_by(*raft.node_id()), nets).await
 }
 
 /// Answers a vote request. One that is sent as a transfer of the leadership overrules whichever leader this node follows: no

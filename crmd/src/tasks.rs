@@ -17,7 +17,8 @@ use crate::{
 };
 use crmd_core::{
     record::RecordKind,
-    request::{RefusalKind, Request as CoreRequest, Response as CoreResponse},
+    request::RefusalKind,
+    v2::{Request as CoreRequest, Response as CoreResponse},
 };
 use futures::future::join_all;
 use proto::tasks::{
@@ -101,11 +102,7 @@ impl TaskDispatcher {
 
     /// Waits until the line is committed.
     async fn record(&self, origin: &str, what: String) -> Result<(), Status> {
-        let request = CoreRequest::Record {
-            origin: origin.to_owned(),
-            kind: RecordKind::Done,
-            what,
-        };
+        let request = CoreRequest::record(origin.to_owned(), RecordKind::Done, what);
         let CoreResponse::Refused(refusal) = self.client.calls.call(request, None).await? else {
             return Ok(());
         };

@@ -1,7 +1,11 @@
 //! Opens connections to other members, including the greeting.
 
-use crate::sides::Sides;
-use crmd_core::{entry::Member, ids::RaftId};
+use crate::{compat, sides::Sides};
+use crmd_core::{
+    entry::Member,
+    ids::RaftId,
+    v2::calls::{Answer, ToMember},
+};
 use proto::peer::{Hello, peer_client::PeerClient};
 use std::{net::IpAddr, sync::Arc, time::Duration};
 use tokio::time::timeout;
@@ -10,7 +14,7 @@ use tonic::{
     metadata::{AsciiMetadataValue, BinaryMetadataValue},
 };
 use transport::{
-    hello,
+    calls, hello,
     members::{Members, NotAMember},
     tls::{ConnectError, Connection, Connector, Target},
 };
@@ -146,7 +150,13 @@ impl Wire {
             .connect(&member.node, &address, member.ports.crmd)
             .await
         {
-            let exchange = self.exchange(Request::new(Hello::default()), &connection);
+            let exchange = async {
+                if !self.exchange_sides(&connection).await? {
+                    let greeting = Request::new(Hello::default());
+                    self.greet_with_report(greeting, &connection).await?;
+                }
+                Ok::<_, Status>(())
+            };
             // The question is repeated anyway.
             let _ = timeout(self.greet_timeout, exchange).await;
         }
@@ -164,20 +174,32 @@ impl Wire {
         Ok(self.connector.connect(&target).await?)
     }
 
-    /// Sends a greeting with this node's report, and passes on the one in the answer.
-    async fn exchange(
+    /// Tells this node's side of a takeover, and passes the peer's on. Returns false if the peer's version lacks that call.
+    async fn exchange_sides(&self, connection: &Connection) -> Result<bool, Status> {
+        let call = ToMember::exchange_sides(self.sides.report());
+        let answer = calls::call(connection.channel.clone(), &call).await?;
+        let Some(Answer::Side { report, .. }) = answer else {
+            return Ok(false);
+        };
+        self.sides.hear(&connection.peer, report);
+        Ok(true)
+    }
+
+    /// Does the same for such a peer, in the headers of a greeting.
+    async fn greet_with_report(
         &self,
         mut greeting: Request<Hello>,
         connection: &Connection,
-    ) -> Result<Hello, Status> {
-        self.sides.tell(greeting.metadata_mut());
+    ) -> Result<Response<Hello>, Status> {
+        compat::add_report(greeting.metadata_mut(), &self.sides.report());
         let mut client = PeerClient::new(connection.channel.clone());
         let answer = client.greet(greeting).await;
         let headers = answer
             .as_ref()
             .map_or_else(Status::metadata, Response::metadata);
-        self.sides.hear(&connection.peer, headers);
-        answer.map(Response::into_inner)
+        self.sides
+            .hear(&connection.peer, compat::report_in(headers));
+        answer
     }
 
     /// Waits until the node at the other end is no longer a member.
@@ -210,10 +232,17 @@ impl Wire {
         if let Some(hardware) = &self.hardware {
             headers.insert(HARDWARE_HEADER, hardware.clone());
         }
-        let theirs = self
-            .exchange(greeting, connection)
-            .await
-            .map_err(|status| self.refusal(&status))?;
+        // The core must know of a takeover before it learns that the peer refuses this node.
+        let answer = match self.exchange_sides(connection).await {
+            Ok(true) => {
+                PeerClient::new(connection.channel.clone())
+                    .greet(greeting)
+                    .await
+            }
+            Ok(false) => self.greet_with_report(greeting, connection).await,
+            Err(status) => Err(status),
+        };
+        let theirs = answer.map_err(|status| self.refusal(&status))?.into_inner();
         let level = self.members.feature_level();
         Ok(hello::check(&self.hello, &theirs, node, level)?)
     }

@@ -17,7 +17,7 @@ use crate::{
     unfinished,
 };
 use process::threads::ThreadPool;
-use proto::fencing::fencing_server::FencingServer;
+use proto::{calls::calls_server::CallsServer, fencing::fencing_server::FencingServer};
 use std::{sync::Arc, time::Duration};
 use stonithd_core::{Fencer, Input, Settings};
 use tokio::{
@@ -232,6 +232,7 @@ where
 {
     let whom = service.callers;
     let served = Server::builder()
+        .add_service(CallsServer::new(service.clone()))
         .add_service(FencingServer::new(service))
         .serve_with_incoming(incoming)
         .await;

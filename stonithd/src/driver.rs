@@ -15,8 +15,8 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 use stonithd_core::{
-    Call, CallResult, ClientId, Command, Fencer, HistoryState, Input, PowerSource, Registration,
-    Reply, Request, Severity, Verb,
+    Call, CallResult, ClientId, Fencer, HistoryState, Input, PowerSource, Registration, Reply,
+    Request, Severity, Verb, v2::Command,
 };
 use tokio::{
     sync::{mpsc, oneshot},
@@ -161,15 +161,8 @@ impl Driver {
             if configures {
                 self.follow_devices();
             }
-            while let Some(command) = self.fencer.poll_command() {
-                self.carry_out(command);
-            }
-            while let Some((line, reason)) = self.fencer.poll_failed_power_on() {
-                let left = LeftOff {
-                    lines: vec![line],
-                    at: UNIX_EPOCH + Duration::from_secs(self.clock.now().wall_s.unsigned_abs()),
-                };
-                let _ = failures.send((left, reason));
+            while let Some(command) = self.fencer.next_command() {
+                self.carry_out(command, &failures);
             }
         }
     }
@@ -314,14 +307,15 @@ impl Driver {
         }
     }
 
-    fn carry_out(&mut self, command: Command) {
+    fn carry_out(&mut self, command: Command, failures: &mpsc::UnboundedSender<(LeftOff, String)>) {
         match command {
-            Command::Call { run, call } => self.call(run, call),
+            Command::Call { run, call, .. } => self.call(run, call),
             Command::Ask {
                 ask,
                 target,
                 action,
                 timeout_ms,
+                ..
             } => {
                 let (peers, events) = (self.peers.clone(), self.events.clone());
                 let limit = Duration::from_millis(timeout_ms);
@@ -330,7 +324,7 @@ impl Driver {
                     let _ = events.send(Event::Input(Input::AskEnded { ask }));
                 });
             }
-            Command::Relay { relay, order } => {
+            Command::Relay { relay, order, .. } => {
                 let (peers, events) = (self.peers.clone(), self.events.clone());
                 process::spawn(async move {
                     let result = peers.relay(&order).await.map_err(String::from);
@@ -339,16 +333,25 @@ impl Driver {
             }
             // This must be written before any client hears that the node is off.
             Command::SavePendingPowerOn(_) => self.pending_power_on.write(self.fencer.left_off()),
-            Command::Reply { client, reply } => {
+            Command::Reply { client, reply, .. } => {
                 if let Some(waiting) = self.waiting.remove(&client) {
                     let _ = waiting.send(reply);
                 }
             }
-            Command::Log { severity, text } => match severity {
+            Command::Log { severity, text, .. } => match severity {
                 Severity::Info => tracing::info!("{text}"),
                 Severity::Warning => tracing::warn!("{text}"),
                 Severity::Error => tracing::error!("{text}"),
             },
+            Command::PowerOnFailed { line, reason, .. } => {
+                let left = LeftOff {
+                    lines: vec![line],
+                    at: UNIX_EPOCH + Duration::from_secs(self.clock.now().wall_s.unsigned_abs()),
+                };
+                let _ = failures.send((left, reason));
+            }
+            // It may hold a device's password.
+            _ => tracing::error!("the core has given a command that this daemon cannot carry out"),
         }
     }
 

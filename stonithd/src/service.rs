@@ -1,5 +1,7 @@
 //! The service that tools, the local crmd and other fencing daemons call.
 
+mod calls;
+
 use crate::{
     check,
     configuration::Latest,
@@ -13,7 +15,8 @@ use crate::{
 use cib::acl;
 use crmd_core::{
     record::RecordKind,
-    request::{RefusalKind, Request as CoreRequest, Response as CoreResponse},
+    request::RefusalKind,
+    v2::{Request as CoreRequest, Response as CoreResponse},
 };
 use futures::future::join_all;
 use proto::{
@@ -27,7 +30,7 @@ use proto::{
     },
     local::{CallRequest, local_client::LocalClient},
 };
-use std::{net::IpAddr, path::Path, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, net::IpAddr, path::Path, sync::Arc, time::Duration};
 use stonithd_core::{Call, CallResult, Input, Registration, Reply, Request as CoreFenceRequest};
 use stonithd_plugins::{Route, fault::Fault, routing};
 use tokio::sync::oneshot;
@@ -152,7 +155,7 @@ impl Service {
         let user = names.map_or_else(|_| caller.uid.to_string(), |(user, _)| user);
         let (crmd, origin) = (self.crmd.clone(), format!("{user}/stonithd"));
         process::spawn(async move {
-            let request = serde_json::to_vec(&CoreRequest::Record { origin, kind, what }).ok()?;
+            let request = serde_json::to_vec(&CoreRequest::record(origin, kind, what)).ok()?;
             let call = CallRequest {
                 request,
                 ..CallRequest::default()
@@ -250,27 +253,81 @@ impl Service {
     async fn correct_credentials(
         &self,
         caller: Caller,
-        asked: RegisterRequest,
+        device: String,
+        changes: BTreeMap<String, String>,
     ) -> Result<(), Status> {
         let limit = Duration::from_millis(ANSWER_MARGIN_MS);
         let view = tokio::time::timeout(limit, relayed::view(&self.crmd)).await;
-        if view.ok().flatten().is_some_and(|view| view.quorate) && !asked.parameters.is_empty() {
+        if view.ok().flatten().is_some_and(|view| view.quorate) && !changes.is_empty() {
             return Err(Status::failed_precondition(
                 "the cluster has a quorum, so credentials are changed in the configuration: run systole fence setup again",
             ));
         }
         let what = format!(
-            "correction of the credentials of the fence device {}, on {} only",
-            asked.device, self.node
+            "correction of the credentials of the fence device {device}, on {} only",
+            self.node
         );
         let answer = self.get(|reply| Event::Correct {
-            device: asked.device,
-            changes: asked.parameters.into_iter().collect(),
+            device,
+            changes,
             reply,
         });
         answer.await?.map_err(Status::invalid_argument)?;
         self.record(caller, RecordKind::Done, what).await;
         Ok(())
+    }
+
+    /// Carries out an order. `is_resumed`: an earlier coordinator may have given it too.
+    async fn carry_out(
+        &self,
+        extensions: &Extensions,
+        order: FenceRequest,
+        is_resumed: bool,
+    ) -> Result<FenceReply, Status> {
+        self.authorise_to_act(extensions).await?;
+        let is_trusted = local::caller(extensions).is_ok_and(|c| local::is_free(&c));
+        let request = CoreFenceRequest {
+            intent: order.intent,
+            target: order.target,
+            life_number: order.life_number,
+            action: order.action,
+            timeout_ms: order.timeout_ms,
+            delay_ms: order.delay_ms,
+            term: order.term,
+            // A request from another node is never handed on, whatever it says.
+            relayed: order.relayed || self.callers == Callers::Peers,
+            device: order.device,
+            at_once: order.at_once,
+            origin: order.origin,
+            random: rand::random(),
+        };
+        if !is_trusted {
+            let refused = |status: &Status| {
+                self.refusals
+                    .warn(&format!("refused an order: {}", status.message()))
+            };
+            if let Some(term) = relayed::confirm(&self.crmd, &request)
+                .await
+                .inspect_err(refused)?
+            {
+                // A closed queue is noticed below.
+                let _ = self.events.send(Event::Input(Input::TermSeen(term)));
+            }
+        }
+        if is_resumed
+            && is_trusted
+            && let Some(reply) = resumed::success(&request, &self.peers).await
+        {
+            return Ok(reply);
+        }
+        let reply = self
+            .get(|reply| Event::Request {
+                request,
+                is_trusted,
+                reply,
+            })
+            .await?;
+        Ok(to_wire(reply))
     }
 
     async fn through_crmd(&self, ask: AskRequest, caller: String) -> Result<FenceReply, Status> {
@@ -306,16 +363,10 @@ impl Service {
 fn core_request(ask: &AskRequest, timeout_ms: u64, caller: String) -> Result<CoreRequest, Status> {
     let target = ask.target.as_str().into();
     Ok(match ask.action.as_str() {
-        "confirm" => CoreRequest::ConfirmDown {
-            target,
-            origin: caller,
-        },
-        "reboot" | "off" | "on" => CoreRequest::Fence {
-            target,
-            action: ask.action.clone(),
-            timeout_ms,
-            origin: caller,
-        },
+        "confirm" => CoreRequest::confirm_down(target, caller),
+        "reboot" | "off" | "on" => {
+            CoreRequest::fence(target, ask.action.clone(), timeout_ms, caller)
+        }
         other => {
             return Err(Status::invalid_argument(format!(
                 "'{other}' is not one of reboot, off, on, confirm"
@@ -335,6 +386,7 @@ fn outcome(response: CoreResponse) -> Result<FenceReply, Status> {
             device,
             by,
             tried,
+            ..
         } => FenceReply {
             reason: tried,
             done: true,
@@ -415,49 +467,12 @@ impl Fencing for Service {
         &self,
         request: Request<FenceRequest>,
     ) -> Result<Response<FenceReply>, Status> {
-        self.authorise_to_act(request.extensions()).await?;
-        let is_trusted = local::caller(request.extensions()).is_ok_and(|c| local::is_free(&c));
-        let is_resumed = is_trusted && request.metadata().contains_key(proto::RESUMED_HEADER);
-        let order = request.into_inner();
-        let request = CoreFenceRequest {
-            intent: order.intent,
-            target: order.target,
-            life_number: order.life_number,
-            action: order.action,
-            timeout_ms: order.timeout_ms,
-            delay_ms: order.delay_ms,
-            term: order.term,
-            // A request from another node is never handed on, whatever it says.
-            relayed: order.relayed || self.callers == Callers::Peers,
-            device: order.device,
-            at_once: order.at_once,
-            origin: order.origin,
-            random: rand::random(),
-        };
-        if !is_trusted {
-            let refused = |status: &Status| {
-                self.refusals
-                    .warn(&format!("refused an order: {}", status.message()))
-            };
-            if let Some(term) = relayed::confirm(&self.crmd, &request)
-                .await
-                .inspect_err(refused)?
-            {
-                // A closed queue is noticed below.
-                let _ = self.events.send(Event::Input(Input::TermSeen(term)));
-            }
-        }
-        if is_resumed && let Some(reply) = resumed::success(&request, &self.peers).await {
-            return Ok(Response::new(reply));
-        }
-        let reply = self
-            .get(|reply| Event::Request {
-                request,
-                is_trusted,
-                reply,
-            })
-            .await?;
-        Ok(Response::new(to_wire(reply)))
+        // This is how crmd of release 0.5.0 marks a resumed order.
+        let is_resumed = request.metadata().contains_key(proto::RESUMED_HEADER);
+        let (_, extensions, order) = request.into_parts();
+        self.carry_out(&extensions, order, is_resumed)
+            .await
+            .map(Response::new)
     }
 
     async fn ask(&self, request: Request<AskRequest>) -> Result<Response<FenceReply>, Status> {
@@ -499,8 +514,11 @@ impl Fencing for Service {
         }
         let caller = self.authorise_to_change(request.extensions()).await?;
         let asked = request.into_inner();
+        // This is how the tools of release 0.5.0 correct credentials.
         if asked.agent.is_empty() && !asked.device.is_empty() && !asked.remove {
-            self.correct_credentials(caller, asked).await?;
+            let changes = asked.parameters.into_iter().collect();
+            self.correct_credentials(caller, asked.device, changes)
+                .await?;
             return Ok(Response::new(RegisterReply {}));
         }
         let deed = if asked.remove {

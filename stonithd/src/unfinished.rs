@@ -8,14 +8,14 @@ use crate::{
     pending_power_on::LeftOff,
     relayed,
 };
-use crmd_core::request::{PRIVATE, Request, Response};
+use crmd_core::v2::{self, Request, Response};
 use futures::future::join_all;
 use proto::{
     fencing::{HistoryEntry, HistoryReply, HistoryRequest, fencing_client::FencingClient},
     local::{CallRequest, local_client::LocalClient},
 };
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use stonithd_core::{FailedPowerOn, HistoryState, Input};
+use stonithd_core::{HistoryState, Input};
 use tokio::{
     sync::{mpsc, oneshot},
     task::JoinSet,
@@ -97,7 +97,7 @@ async fn switch_on(
     for pause_s in PAUSES_S {
         if let Some(reason) = &failure {
             life = life_of(node, crmd, life).await;
-            report(node, life.map(|life| value(life, true, reason)), crmd).await;
+            report(node, life.map(|life| failure_of(life, true, reason)), crmd).await;
             sleep(Duration::from_secs(pause_s)).await;
         } else {
             wait_for_log(crmd).await;
@@ -120,7 +120,12 @@ async fn switch_on(
     }
     let reason = failure.unwrap_or_default();
     tracing::warn!("{node} stays off: {reason}; to try again: stonith_admin --unfence {node}");
-    report(node, life.map(|life| value(life, false, &reason)), crmd).await;
+    report(
+        node,
+        life.map(|life| failure_of(life, false, &reason)),
+        crmd,
+    )
+    .await;
     events.send(Event::StaysOff(node.to_owned())).ok()
 }
 
@@ -134,19 +139,15 @@ async fn life_of(node: &str, crmd: &LocalConnector, known: Option<u64>) -> Optio
     Some(member.life)
 }
 
-fn value(life: u64, is_retried: bool, reason: &str) -> String {
-    FailedPowerOn::value(life, is_retried, &one_line(reason, REASON_CHARACTERS))
+fn failure_of(life: u64, is_retried: bool, reason: &str) -> v2::LeftOff {
+    v2::LeftOff::new(life, is_retried, one_line(reason, REASON_CHARACTERS))
 }
 
-/// Sets or deletes the attribute from which the status of every node learns that a node is left off, if crmd answers.
-async fn report(node: &str, value: Option<String>, crmd: &LocalConnector) {
+/// Tells all nodes that a node is left off, or no longer, if crmd answers.
+async fn report(node: &str, failure: Option<v2::LeftOff>, crmd: &LocalConnector) {
     if let Ok(Some(view)) = timeout(LIMIT, relayed::view(crmd)).await {
-        let request = Request::Attribute {
-            node: view.node.as_str().into(),
-            name: format!("{PRIVATE}{}", FailedPowerOn::attribute(node)),
-            value,
-        };
-        call(crmd, &request).await;
+        let request = Request::report_left_off(view.node.as_str().into(), node.into(), failure);
+        call(crmd, &request.written_for(view.level())).await;
     }
 }
 
@@ -237,7 +238,7 @@ async fn reason_to_stay_off(
 /// Whether the cluster has ordered an "off" since then. The daemon that carried it out may have restarted.
 async fn is_off_in_log(node: &str, since_s: i64, crmd: &LocalConnector) -> bool {
     let target = Some(node.into());
-    let answer = call(crmd, &Request::FenceHistory { target }).await;
+    let answer = call(crmd, &Request::fence_history(target)).await;
     let Some(Response::FenceHistory(records)) = answer else {
         return false;
     };

@@ -1,6 +1,9 @@
 //! The listing of the public interface: `xtask/api/CRATE.txt` has a sorted line for each public item.
 //!
-//! A release freezes whatever is public. `audit` fails if the listing is out of date, so each addition appears in a diff.
+//! A release freezes whatever is public. `audit` fails if the listing is out of date, so each addition appears in a diff. A new type
+//! that could never grow is not listed unless its comment gives a reason.
+
+mod exhaustive;
 
 use crate::{
     run,
@@ -26,7 +29,8 @@ pub fn rewrite(mut tally: Tally) -> Tally {
 
 /// Checks that the listing is that of the sources.
 pub(crate) fn check(workspace: &Workspace, tally: &mut Tally) -> io::Result<()> {
-    let changes = differences(&committed()?, &of_sources(workspace)?);
+    let listed = committed()?;
+    let changes = differences(&listed, &of_sources(workspace, &listed)?);
     print!("{changes}");
     tally.check(
         "xtask/api lists the public interface (if a change is meant: cargo xtask api)",
@@ -36,7 +40,8 @@ pub(crate) fn check(workspace: &Workspace, tally: &mut Tally) -> io::Result<()> 
 }
 
 fn write(workspace: &Workspace) -> io::Result<PathBuf> {
-    let (old, new) = (committed()?, of_sources(workspace)?);
+    let old = committed()?;
+    let new = of_sources(workspace, &old)?;
     print!("{}", differences(&old, &new));
     let file = |name: &str| folder().join(format!("{name}.txt"));
     for name in old.keys().filter(|name| !new.contains_key(*name)) {
@@ -63,24 +68,39 @@ fn committed() -> io::Result<Listing> {
 }
 
 /// Leaves out the implementations that the compiler, a derive or another crate adds. cargo-semver-checks sees if one goes missing.
-fn of_sources(workspace: &Workspace) -> io::Result<Listing> {
-    listing(
-        &workspace.describe(Items::Public, "api/public")?.files,
-        |file| {
-            let interface = public_api::Builder::from_rustdoc_json(file)
-                .omit_blanket_impls(true)
-                .omit_auto_trait_impls(true)
-                .omit_auto_derived_impls(true)
-                .build()
-                .map_err(|error| io::Error::other(format!("{}: {error}", file.display())))?;
-            Ok(interface.items().map(ToString::to_string).collect())
-        },
-    )
+///
+/// Fails on the types that are not `listed` yet, and cannot grow.
+fn of_sources(workspace: &Workspace, listed: &Listing) -> io::Result<Listing> {
+    let known: BTreeSet<&String> = listed.values().flatten().collect();
+    let mut frozen = Vec::new();
+    let files = workspace.describe(Items::Public, "api/public")?.files;
+    let lines = listing(&files, |file| {
+        let interface = public_api::Builder::from_rustdoc_json(file)
+            .omit_blanket_impls(true)
+            .omit_auto_trait_impls(true)
+            .omit_auto_derived_impls(true)
+            .build()
+            .map_err(|error| io::Error::other(format!("{}: {error}", file.display())))?;
+        let described: serde_json::Value = serde_json::from_slice(&fs::read(file)?)?;
+        let mut lines = BTreeSet::new();
+        for item in interface.items() {
+            let (line, id) = (item.to_string(), item.id().0.to_string());
+            if !known.contains(&line) && exhaustive::lacks_reason(&line, &described["index"][id]) {
+                frozen.push(line.clone());
+            }
+            lines.insert(line);
+        }
+        Ok(lines)
+    })?;
+    match frozen.is_empty() {
+        true => Ok(lines),
+        false => Err(io::Error::other(exhaustive::refusal(&frozen))),
+    }
 }
 
 fn listing(
     files: &[PathBuf],
-    lines: impl Fn(&Path) -> io::Result<BTreeSet<String>>,
+    mut lines: impl FnMut(&Path) -> io::Result<BTreeSet<String>>,
 ) -> io::Result<Listing> {
     let name = |file: &Path| file.file_stem().unwrap_or_default().display().to_string();
     files

@@ -20,13 +20,12 @@ pub(crate) use log::work::Origin;
 use crate::{
     attributes::Attribute,
     command::{ProposalId, Severity},
-    entry::Entry,
     ids::{NodeName, Term},
     input::ProposeError,
     level::Level,
     member::{Local, fencing::backoff::Backoff, peers::remote_rights},
     membership::Event,
-    message::Message,
+    v2::{Entry, Message},
 };
 use log::proposals::Purpose;
 use std::collections::BTreeSet;
@@ -294,7 +293,8 @@ impl Lead<'_> {
                     id,
                     request_id,
                 };
-                let is_remote = self.local.facts.state.is_remote(from);
+                let (request, is_remote) =
+                    (request.meant(), self.local.facts.state.is_remote(from));
                 match is_remote
                     .then(|| remote_rights::refusal(from, &request))
                     .flatten()
@@ -338,6 +338,7 @@ impl Lead<'_> {
             | Entry::Miswired(_)
             | Entry::Preferred { .. }
             | Entry::KeysChanged { .. }
+            | Entry::RebootOpened { .. }
             | Entry::Recorded { .. }
             | Entry::TokenEnds { .. }
             | Entry::TokenMade { .. }
@@ -368,6 +369,12 @@ impl Lead<'_> {
                 self.unlist(node);
                 self.c.dirty("a member was removed");
             }
+            Entry::TakeoverForgotten { node }
+                if self.local.facts.state.members.contains_key(node) => {}
+            Entry::TakeoverForgotten { node } => {
+                self.local.facts.others.forget(node);
+                self.unlist(node);
+            }
             Entry::Admitted { node, .. } => {
                 self.c.proposals.committed(node, "admit");
                 self.c.admissions.forget(node);
@@ -388,6 +395,11 @@ impl Lead<'_> {
                 target,
                 reason,
             } => self.called_off(intent, target, reason),
+            Entry::RebootEnded { target, reason, .. } => {
+                self.c.proposals.committed(target, "end of reboot");
+                let text = format!("the reboot of {target} has ended: {reason}");
+                self.log(Severity::Info, text);
+            }
             Entry::FencingPause { pause, change } => self.pause_changed(pause, change),
         }
         self.work_applied(entry);

@@ -1,7 +1,7 @@
 //! The decision logic of the node daemon: membership, coordination, executing transitions, running agents.
 //!
-//! A [`Node`] is a state machine without clock, randomness or I/O. Its shell feeds it [`input::Input`]s, each with the
-//! time it happened, executes the resulting [`command::Command`]s in order, and wakes it at [`Node::poll_timeout`]. The
+//! A [`Node`] is a state machine without clock, randomness or I/O. Its shell feeds it [`v2::Input`]s, each with the
+//! time it happened, executes the resulting [`v2::Command`]s in order, and wakes it at [`Node::poll_timeout`]. The
 //! same core runs in the daemon (`crmd`) and in the simulator (`sim`).
 //!
 //! The core sees the Raft log only through `Propose`, `Applied`, `Leader` and `LeaderReady`; the shell runs Raft
@@ -32,7 +32,7 @@ pub use protocol::successor::Successor;
 pub use protocol::{
     agents, command, confirmation, copies, disclosure, electorate, entry, generation, host, ids,
     input, journal, level, message, pause, record, request, settings, sides, software, tolerance,
-    unsupported, view,
+    unsupported, v2, view,
 };
 use protocol::{attributes, cause};
 

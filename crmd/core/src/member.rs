@@ -20,13 +20,14 @@ pub(crate) mod view_change;
 
 use crate::{
     attributes::Attribute,
-    command::{Command, RunId, Severity},
+    command::{RunId, Severity},
     entry::Member,
     ids::{Incarnation, Life, NodeName, Now, Term},
     invariant::Checked,
     journal::JournalRecord,
-    message::{Message, NodeStatus, Order, OrderKind},
+    message::{NodeStatus, Order, OrderKind},
     settings::Settings,
+    v2::{Command, Message},
     view::MemberView,
 };
 use cib::Element;

@@ -1,5 +1,6 @@
 //! The core of one node's daemon: routes every input to the parts that handle it and collects their commands.
 
+mod compat;
 mod quarantine;
 mod remote;
 mod requests;
@@ -8,28 +9,28 @@ mod sides;
 use crate::{
     attributes::Attribute,
     broken::{self, Breakage},
-    command::{Command, RunId, Severity},
-    entry::{self, Entry, Member},
+    command::{RunId, Severity},
+    entry::{self, Member},
     evaluate, history,
-    host::HostEvent,
     ids::{Index, NodeName, Now, RaftId, Term},
-    input::{FenceOutcome, Input},
+    input::FenceOutcome,
     invariant::ensure,
     journal::JournalRecord,
     lead::{Coordinator, Lead},
     level::Level,
-    member::peers::remote_rights,
     member::{
         Identity, Local,
-        fencing::reboots,
+        peers::remote_rights,
         view_change::{pending::Pending, takeover::is_stranded},
     },
     membership::{Event, Reach},
-    message::{Beat, Message, OrderKind},
+    message::{Beat, OrderKind},
     metrics::Figures,
     settings::Settings,
+    sides::Standing,
     state::{Replicated, SnapshotError},
     status::StatusUpdate,
+    v2::{Command, Entry, Input, Message},
     view::NodeView,
 };
 use cib::{Element, fencing::Action};
@@ -50,17 +51,20 @@ pub struct Node {
     due_ms: Option<u64>,
     /// When this remote node may next ask for its briefing.
     next_pull_ms: u64,
+    /// What the last [`Command::Sides`] has said.
+    standing: Option<Standing>,
 }
 
 impl Node {
     /// Creates an empty core: feed it the journal ([`Node::recover`]) and the log (`Applied`).
-    pub fn new(identity: Identity, settings: Settings, now: Now) -> Self {
+    pub fn create(identity: Identity, settings: Settings, now: Now) -> Self {
         Self {
             local: Local::new(identity, settings, now),
             coordinator: None,
             led: 0,
             due_ms: None,
             next_pull_ms: 0,
+            standing: None,
         }
     }
 
@@ -74,12 +78,6 @@ impl Node {
     pub fn recover(&mut self, records: Vec<JournalRecord>) {
         self.due_ms = None;
         self.local.recover(records);
-    }
-
-    /// Notes the Raft id of a full member that this node has called, and whose key it does not accept. If the log lacks that id, the
-    /// cluster has gone on without this log (safety.md, 34).
-    pub fn meet_stranger(&mut self, id: RaftId) {
-        self.local.facts.boot_guard.note_member(id);
     }
 
     /// Passes on what [`Replicated::carried_into`] has returned when this node last gave way. Call it after [`Node::recover`].
@@ -134,7 +132,11 @@ impl Node {
     }
 
     /// Handles one input.
-    pub fn handle(&mut self, now: Now, input: Input) {
+    pub fn take(&mut self, now: Now, input: Input) {
+        if matches!(input, Input::Host(_)) {
+            // What was due before the change comes first.
+            self.take(now, Input::Tick);
+        }
         self.local.facts.now = now;
         if self.local.notice_step() {
             self.mark_dirty("the wall clock was set");
@@ -150,7 +152,7 @@ impl Node {
         let input = self.without_what_is_forbidden(input);
         let is_routine =
             lease && (self.is_routine(&input) || matches!(input, Input::LogEnds { .. }));
-        self.take(input);
+        self.route(input);
         // Raft reports a new leader only when it has stored the term, which a hanging disk prevents.
         if self.local.facts.storage_trouble.is_some()
             && self
@@ -180,28 +182,6 @@ impl Node {
             }
             other => other,
         }
-    }
-
-    /// Takes the causes of a decision, before its [`Input::Scheduled`]. Without them, the reasons for fencing have fewer details,
-    /// and all resources count as related.
-    pub fn note_causes(&mut self, run: RunId, causes: scheduler::Causes) {
-        if let Some(coordinator) = &mut self.coordinator {
-            coordinator.note_causes(run, causes);
-        }
-    }
-
-    /// Handles a change on this host.
-    pub fn notice(&mut self, now: Now, event: HostEvent) {
-        self.handle(now, Input::Tick);
-        self.local.notice(event);
-        self.handle(now, Input::Tick);
-    }
-
-    /// Whether an earlier coordinator has begun the fencing with this intent, so that a fencing daemon may already have carried it out.
-    #[must_use]
-    pub fn resumes_fencing(&self, intent: &str) -> bool {
-        let coordinator = self.coordinator.as_ref();
-        coordinator.is_some_and(|c| c.fencing.is_adopted(intent))
     }
 
     /// Checks what holds after every input. For tests and simulators.
@@ -235,8 +215,9 @@ impl Node {
     }
 
     /// Returns the next command to execute, oldest first. `None`: wait for an input or the deadline.
-    pub fn poll_command(&mut self) -> Option<Command> {
-        self.local.out.pop_ready()
+    pub fn next_command(&mut self) -> Option<Command> {
+        let command = self.local.out.pop_ready()?;
+        Some(command.written_for(self.local.facts.state.level()))
     }
 
     /// When [`Input::Tick`] is due, in milliseconds of the monotonic clock.
@@ -277,7 +258,7 @@ impl Node {
         deadlines.into_iter().flatten().min()
     }
 
-    fn take(&mut self, input: Input) {
+    fn route(&mut self, input: Input) {
         match input {
             Input::Tick => {}
             Input::LogEnds { term, index } => self.local.facts.raft.log_end = (term, index),
@@ -363,14 +344,26 @@ impl Node {
                     );
                 }
             }
-            Input::Applied { index, entry } => self.applied(index, &entry),
+            Input::Applied { index, entry } => {
+                let meant = self.local.facts.state.meaning_of(index, &entry);
+                self.applied(index, &meant.unwrap_or(entry));
+            }
             Input::Proposed { proposal, result } => {
                 self.local.out.answered(proposal);
                 if let Some(mut lead) = self.leading() {
                     lead.proposed(proposal, result);
                 }
             }
-            Input::Scheduled { run, decision } => self.scheduled(run, *decision),
+            Input::Scheduled {
+                run,
+                decision,
+                causes,
+            } => {
+                if let Some((coordinator, causes)) = self.coordinator.as_mut().zip(causes) {
+                    coordinator.note_causes(run, *causes);
+                }
+                self.scheduled(run, *decision);
+            }
             Input::AgentDeclares { agent, declared } => {
                 self.local.facts.executor.declared(agent, declared)
             }
@@ -399,12 +392,21 @@ impl Node {
             }
             Input::Sbd(daemon) => self.local.publish(Attribute::Sbd(daemon)),
             Input::FenceGoesOn { intent, within_ms } => self.fence_goes_on(&intent, within_ms),
-            Input::Client { client, request } => self.client(client, request),
+            Input::Client { client, request } => self.client(client, request.meant()),
             Input::ClientGone { client } => self.client_gone(client),
             Input::Restarting => self.local.say_restarting(),
             Input::WatchdogRuns => self.local.watchdog.started(),
             Input::Load(load) => self.local.facts.membership.load = load,
             Input::Storage { trouble } => self.local.storage_is(trouble),
+            Input::LogIsWritable(is_writable) => self.local.facts.is_log_writable = is_writable,
+            Input::Host(event) => self.local.notice(event),
+            Input::MetStranger { id } => self.local.facts.boot_guard.note_member(id),
+            Input::SideHeard { from, report } => _ = self.local.hear_side(&from, report),
+            Input::ReadAhead(entries) => {
+                let facts = &mut self.local.facts;
+                let (log_end, now) = (facts.raft.log_end, facts.now);
+                facts.pending = Pending::read(&facts.state, &facts.devices, log_end, now, &entries);
+            }
         }
     }
 
@@ -608,7 +610,7 @@ impl Node {
         let outlives = self.local.facts.state.pauses.held_until(entry);
         self.local.date(entry);
         let was_quarantined = self.local.facts.state.quarantined.is_some();
-        let configuration = self.local.facts.state.apply(index, entry);
+        let configuration = self.local.facts.state.apply_meant(index, entry);
         let is_repaired = was_quarantined && self.local.facts.state.quarantined.is_none();
         if configuration {
             self.local.configuration_changed();
@@ -630,7 +632,9 @@ impl Node {
                 .applied(facts, entry, &mut self.local.counters, out);
         }
         match entry {
-            Entry::MemberAdded(_) | Entry::MemberRemoved { .. } => self.local.peers_changed(),
+            Entry::MemberAdded(_)
+            | Entry::MemberRemoved { .. }
+            | Entry::TakeoverForgotten { .. } => self.local.peers_changed(),
             Entry::FenceIntent {
                 intent,
                 target,
@@ -639,7 +643,6 @@ impl Node {
                 deadline_s,
                 ..
             } if self.local.facts.leads.is_none()
-                && !reboots::ends_a_reboot(intent)
                 && self.local.facts.raft.has_started()
                 && self.local.facts.clocks.fencing_date_s(intent, *deadline_s)
                     > self.local.facts.now.wall_s =>
@@ -969,6 +972,7 @@ impl Node {
         }
         let (facts, out) = (&self.local.facts, &mut self.local.out);
         self.local.showing.show(facts, out);
+        self.tell_standing();
         self.local.leave_if_done();
         self.local.flush();
     }
@@ -1042,23 +1046,10 @@ impl Node {
     }
 
     /// The indexes of the entries that the core needs although they are not known to be committed. Ask after every input, and
-    /// answer with [`Node::read_ahead`].
+    /// answer with [`Input::ReadAhead`].
     #[must_use]
     pub fn wanted_entries(&self) -> Option<RangeInclusive<Index>> {
         self.local.unread_entries()
-    }
-
-    /// Takes the entries that [`Node::wanted_entries`] has named, without applying them.
-    pub fn read_ahead(&mut self, now: Now, entries: &[Entry]) {
-        let facts = &mut self.local.facts;
-        facts.pending = Pending::read(
-            &facts.state,
-            &facts.devices,
-            facts.raft.log_end,
-            facts.now,
-            entries,
-        );
-        self.handle(now, Input::Tick);
     }
 
     /// The replicated state, serialised for a snapshot.

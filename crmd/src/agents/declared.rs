@@ -4,7 +4,7 @@ use crate::events::{Event, Events};
 use crmd_core::{
     agents::{AgentName, Declared},
     command::AgentAction,
-    input::Input,
+    v2::Input,
 };
 use ocf_runner::{
     Action, Agent, Runner,
@@ -51,7 +51,7 @@ impl ReportedAgents {
                 self.note(agent.clone(), Version { changed, reload });
                 let declared = declared(&metadata);
                 // A closed queue means that the daemon is stopping.
-                let _ = events.send(Event::Input(Input::AgentDeclares { agent, declared }));
+                let _ = events.send(Event::Input(Input::agent_declares(agent, declared)));
             }
             Err(error) => {
                 tracing::warn!(

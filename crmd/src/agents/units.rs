@@ -3,7 +3,7 @@
 //! This only saves time: the regular monitors go on. So a bus that is away is no error, and the next operation on a unit connects again.
 
 use crate::events::{Event, Events};
-use crmd_core::host::HostEvent;
+use crmd_core::{host::HostEvent, v2::Input};
 use futures::{StreamExt, stream::FuturesUnordered};
 use ocf_runner::{Action, Agent, Runner};
 use std::{
@@ -161,7 +161,7 @@ fn tell(signal: &Message, watched: &mut BTreeMap<String, Watched>, events: &Even
         if !std::mem::replace(&mut unit.has_ended, has_ended) && has_ended {
             let resource = resource.clone();
             // A closed queue means that the daemon is stopping.
-            let _ = events.send(Event::Host(HostEvent::UnitEnded { resource }));
+            let _ = events.send(Event::Input(Input::Host(HostEvent::UnitEnded { resource })));
         }
     }
 }

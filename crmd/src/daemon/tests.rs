@@ -2,7 +2,8 @@
 
 use super::*;
 use crmd_core::{
-    request::{CibChange, Request, Response},
+    request::CibChange,
+    v2::{Request, Response},
     view::NodeView,
 };
 use openraft::async_runtime::watch::WatchReceiver;
@@ -262,19 +263,16 @@ async fn settled(daemons: &[Process], online: usize) -> NodeView {
 /// Makes a node a member, and returns its Raft id.
 async fn admit(member: &Process, config: &Config) -> u64 {
     let digest = format!("{:064x}", config.node.raft_id);
-    let token = Request::MakeToken {
-        digest: digest.clone(),
-        valid_s: 60,
-    };
+    let token = Request::make_token(digest.clone(), 60);
     assert_eq!(member.call(token).await, Response::Done);
-    let join = Request::Join {
+    let join = Request::join(
         digest,
-        key: String::new(),
-        node: config.node.name.as_str().into(),
-        addresses: vec![config.node.addresses[0].to_string()],
-        ports: join::to_core(config.ports),
-        witness: false,
-    };
+        String::new(),
+        config.node.name.as_str().into(),
+        vec![config.node.addresses[0].to_string()],
+        join::to_core(config.ports),
+        false,
+    );
     match member.call(join).await {
         Response::Joined { member, .. } => member.raft_id,
         other => panic!("{other:?}"),

@@ -127,7 +127,7 @@ impl LogCopy {
             if let EntryPayload::Normal(fact) = &entry.payload
                 && entry.log_id.index > state.applied
             {
-                state.apply(entry.log_id.index, &fact.0);
+                state.apply_entry(entry.log_id.index, &fact.0);
             }
         }
         Ok(state)

@@ -12,7 +12,7 @@ use crmd_core::{
     command::{AgentAction, ExecId},
     entry::Grade,
     input::{AgentOutcome, ExecStatus},
-    request::{Request, Response},
+    v2::{Request, Response},
 };
 use recorder::{Answer, Question, search::Query};
 use std::{
@@ -172,7 +172,7 @@ async fn data_of_a_later_format_is_refused_and_left_untouched() {
 }
 
 async fn ask(client: &Client, request: Request) -> Response {
-    client.call(request, LIMIT).await.unwrap()
+    client.request(request, LIMIT).await.unwrap()
 }
 
 /// The daemon would skip a line that it cannot read.

@@ -9,7 +9,7 @@ use crate::{
     raft_forms::{AppendReply, HasForm},
     raft_types::{LogEntry, SnapshotMeta, TypeConfig, Vote},
 };
-use crmd_core::{message::Message, state::Snapshot, view::NodeView};
+use crmd_core::{state::Snapshot, v2::Message, view::NodeView};
 use openraft::raft::{
     AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
@@ -20,7 +20,25 @@ use transport::{config::Config, members::List};
 
 /// Variants that the last release cannot decode. Each may be proposed or sent only once the cluster's feature level
 /// allows it (`crmd_core::level`), or in a new field, which that release skips.
-const BEHIND_A_LEVEL: &[Variant] = &[];
+const BEHIND_A_LEVEL: &[Variant] = &[
+    ("Confirmation", "access-restored"),
+    ("Confirmation", "acknowledged"),
+    ("Confirmation", "acknowledged-trusted"),
+    ("Confirmation", "asked"),
+    ("Confirmation", "cut-off"),
+    ("Confirmation", "human"),
+    ("Confirmation", "new-life"),
+    ("Confirmation", "reported-by-agent"),
+    ("Confirmation", "verified-off"),
+    ("Confirmation", "watchdog-elapsed"),
+    ("Entry", "RebootEnded"),
+    ("Entry", "RebootOpened"),
+    ("Entry", "TakeoverForgotten"),
+    ("Request", "Depart"),
+    ("Request", "LeftOff"),
+    ("Request", "ReportLeftOff"),
+    ("Response", "LeftOff"),
+];
 
 /// A type that is stored or sent.
 struct Kind {

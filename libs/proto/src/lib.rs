@@ -35,7 +35,12 @@ pub mod tasks {
     include!("generated/systole.tasks.v1.rs");
 }
 
-/// The header of a fencing order that an earlier coordinator may have given too.
+/// Calls to crmd and to a fencing daemon that can be added without a change here.
+pub mod calls {
+    include!("generated/systole.calls.v1.rs");
+}
+
+/// The header with which release 0.5.0 marks a fencing order that an earlier coordinator may have given too.
 pub const RESUMED_HEADER: &str = "systole-resumed";
 
 /// Version of the wire protocol. Members with different versions refuse each other.
@@ -43,4 +48,4 @@ pub const PROTOCOL_VERSION: u32 = 1;
 
 /// Feature level of this program (see `Hello.feature_level`). The cluster uses the highest level that
 /// every member supports.
-pub const FEATURE_LEVEL: u32 = 5;
+pub const FEATURE_LEVEL: u32 = 6;

@@ -3,6 +3,8 @@
 //! Only this file takes words apart: those of events that were recorded without [`Details`], and those of the replicated log,
 //! whose records every member must be able to pass on. Those words never change.
 
+mod observer;
+
 use crate::{
     ChangeAction, Deed, Details, DrillStage, Occurrence, PlannedChange, Question, ReadError, Reply,
     What, causes,

@@ -7,12 +7,12 @@ use crate::{
 };
 use cib::Element;
 use crmd_core::{
-    command::{Command, ExecId, FenceOrder, Progress, RunId},
-    entry::Entry,
+    command::{ExecId, FenceOrder, Progress, RunId},
     ids::{Index, NodeName},
-    input::{FenceOutcome, Input},
+    input::FenceOutcome,
     pause::PauseChange,
     record::Record,
+    v2::{Command, Entry, Input},
     view::{MemberView, NodeView},
 };
 use scheduler::Planned;
@@ -68,21 +68,23 @@ impl Observer {
     }
 
     /// Sees an input of the core, other than an entry of the log.
-    pub fn input(&mut self, now_ms: i64, input: &Input) -> Option<What> {
+    pub fn see_input(&mut self, now_ms: i64, input: &Input) -> Option<What> {
         match input {
-            Input::AgentDone { exec, outcome } => {
+            Input::AgentDone { exec, outcome, .. } => {
                 let operation = self.outcomes.ends(now_ms, *exec, outcome);
                 operation.map(What::Operation)
             }
-            Input::Scheduled { run, decision } => {
+            Input::Scheduled { run, decision, .. } => {
                 let first = decision.plan.iter().take(CHANGES);
                 let more = decision.plan.len().saturating_sub(CHANGES);
                 self.plan = first.clone().map(PlannedChange::from).collect();
                 self.decision = Some((*run, first.map(Planned::short_line).collect(), more));
                 None
             }
-            Input::FenceDone { intent, outcome } => self.fence_done(intent, outcome),
-            Input::Storage { trouble } => {
+            Input::FenceDone {
+                intent, outcome, ..
+            } => self.fence_done(intent, outcome),
+            Input::Storage { trouble, .. } => {
                 let before = std::mem::replace(&mut self.disk, trouble.clone());
                 let trouble = trouble.clone();
                 (before.is_some() != trouble.is_some()).then_some(What::Disk { trouble })
@@ -92,7 +94,7 @@ impl Observer {
     }
 
     /// Sees a command of the core.
-    pub fn command(&mut self, now_ms: i64, command: &Command) -> Option<What> {
+    pub fn see_command(&mut self, now_ms: i64, command: &Command) -> Option<What> {
         match command {
             Command::RunAgent { record, .. } => {
                 self.outcomes.begins(now_ms, record);
@@ -108,7 +110,7 @@ impl Observer {
                     more,
                 })
             }
-            Command::Fence(order) | Command::FenceWithout { order, .. } => {
+            Command::Fence { order, .. } => {
                 self.orders.insert(order.intent.clone(), order.clone());
                 Some(What::Fencing {
                     node: order.target.to_string(),
@@ -156,7 +158,7 @@ impl Observer {
     }
 
     /// Sees an entry of the log. One that is not `fresh` may be of any age, so it counts only if it has a time of its own.
-    pub fn applied(
+    pub fn see_entry(
         &mut self,
         now_ms: i64,
         index: Index,
@@ -238,7 +240,7 @@ impl Observer {
             Entry::Recorded { record, .. } => vec![request(record)],
             Entry::Admitted { node, .. } => vec![(None, What::Joined { node: name(node) })],
             Entry::Left { node, .. } => vec![(None, What::Left { node: name(node) })],
-            Entry::FencingPause { pause, change } => {
+            Entry::FencingPause { pause, change, .. } => {
                 self.of_pause(pause, change).into_iter().collect()
             }
             _ => self.of_fencing(entry).into_iter().collect(),

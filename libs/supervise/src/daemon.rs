@@ -8,7 +8,10 @@ use std::{
     io,
     os::{
         fd::{AsFd, OwnedFd},
-        unix::process::{CommandExt, ExitStatusExt},
+        unix::{
+            fs::MetadataExt,
+            process::{CommandExt, ExitStatusExt},
+        },
     },
     path::{Path, PathBuf},
     process::{ExitStatus, Stdio},
@@ -205,17 +208,16 @@ fn spawn(name: &'static str, config: &Path) -> io::Result<Child> {
     process::memory::unprotected(|| Command::from(command).spawn())
 }
 
-/// The link of that name next to this program, so that `ps` shows the daemon's name. If there is none, this program.
+/// The link of that name next to this program, so that `ps` shows the daemon's name. If there is none, this program. It is never
+/// another one that has been installed since, because that may be unable to read the stored data.
 fn program(name: &str) -> PathBuf {
     let own = PathBuf::from("/proc/self/exe");
     let Ok(real) = std::fs::canonicalize(&own) else {
         return own;
     };
-    let link = real.with_file_name(name);
-    match std::fs::canonicalize(&link) {
-        Ok(target) if target == real => link,
-        _ => real,
-    }
+    let file = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+    let mut paths = [real.with_file_name(name), real].into_iter();
+    paths.find(|path| file(path) == file(&own)).unwrap_or(own)
 }
 
 enum Running {

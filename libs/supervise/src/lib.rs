@@ -6,14 +6,13 @@
 //! their lock files (`transport::lock`) and never starts a second instance.
 
 mod daemon;
+mod installed;
 mod rotation;
 mod witness;
 
 use daemon::{Context, keep};
 use sd_notify::NotifyState;
 use std::{
-    ffi::OsStr,
-    os::unix::{ffi::OsStrExt, process::CommandExt},
     path::{Path, PathBuf},
     rc::Rc,
     time::Duration,
@@ -61,7 +60,7 @@ impl<F: AsyncFn(&Config, &dyn Fn(&str)) -> Departure> Leave for F {}
 /// |---|---|
 /// | SIGTERM, SIGINT | the node leaves: its resources are moved or stopped, then the daemons end |
 /// | SIGQUIT | the daemons end at once, without leaving |
-/// | SIGUSR1 | the currently installed program replaces this process; the daemons keep running |
+/// | SIGUSR1 | the currently installed program replaces this process, if it can read the stored data; the daemons keep running |
 /// | SIGHUP | a daemon that exited cleanly is started again |
 ///
 /// # Errors
@@ -145,15 +144,20 @@ async fn supervise(
                 for keeper in web.into_iter().chain([crmd, stonithd]) {
                     keeper.end().await;
                 }
-                return Err(process::memory::unprotected(renew));
+                return Err(installed::take_over());
             }
         };
         match request {
             SignalRequest::Again => wake.send_replace(()),
-            SignalRequest::Renew => error!(
-                "cannot switch to the installed program: {}; continuing with this one",
-                process::memory::unprotected(renew)
-            ),
+            SignalRequest::Renew => {
+                let obstacle = installed::check(&context.config.paths.state_dir).await;
+                let reason = obstacle
+                    .err()
+                    .unwrap_or_else(|| installed::take_over().to_string());
+                error!(
+                    "cannot switch to the installed program: {reason}; continuing with this one"
+                );
+            }
             SignalRequest::End => break,
             SignalRequest::Leave(signal) => {
                 info!("{signal}: leaving the cluster");
@@ -207,24 +211,6 @@ async fn depart(config: &Config, leave: &impl Leave) -> bool {
             true
         }
     }
-}
-
-/// Replaces this process with the program now installed at its path. Returns only on failure.
-fn renew() -> std::io::Error {
-    let mut args = std::env::args_os();
-    let name = args.next().unwrap_or_default();
-    let program = match std::fs::read_link("/proc/self/exe") {
-        Ok(path) => path,
-        Err(error) => return error,
-    };
-    // The kernel appends this to the path of a replaced file.
-    let path = program.as_os_str().as_bytes();
-    let path = path.strip_suffix(b" (deleted)").unwrap_or(path);
-    transport::log::flush();
-    std::process::Command::new(OsStr::from_bytes(path))
-        .arg0(name)
-        .args(args)
-        .exec()
 }
 
 /// A request by signal.

@@ -15,6 +15,9 @@ use std::{
 /// The latest format that this program can read.
 pub const LATEST: u32 = proto::FEATURE_LEVEL;
 
+/// For each format after the first, the major and minor version of the first release that reads it.
+const FIRST_READERS: [(u32, u32); LATEST as usize - 1] = [(0, 1), (0, 2), (0, 4), (0, 5), (0, 6)];
+
 const FILE: &str = "format";
 
 /// Why stored data is not opened.
@@ -67,6 +70,13 @@ pub fn check(state_dir: &Path) -> Result<u32, FormatError> {
             Err(FormatError::Damaged { path, content })
         }
     }
+}
+
+/// Returns the major and minor version of the first release that reads a format; `None` if all do.
+#[must_use]
+pub fn first_reader(format: u32) -> Option<(u32, u32)> {
+    let place = usize::try_from(format.checked_sub(2)?).ok()?;
+    FIRST_READERS.get(place).copied()
 }
 
 /// Raises the format whenever the feature level is raised, and mends a damaged file, until the daemon stops. The log refuses an

@@ -12,6 +12,7 @@
 //! | [`scrape`] | the HTTP of the metrics port |
 //! | [`tls`] | listeners and connections between nodes, mutually authenticated |
 //! | [`local`] | the Unix sockets, with callers identified by their kernel credentials |
+//! | [`calls`] | calls and answers in JSON, which can gain new kinds |
 //! | [`links_down`] | the attribute that reports a node's failed links |
 //! | [`hello`] | checks whether two daemons belong to the same cluster and are compatible |
 //! | [`life`] | counts boots of the host and runs of a daemon |
@@ -31,6 +32,7 @@
 //! It must never decide anything about the cluster. The core decides who is a member, who leads and who is
 //! dead ([`members`] only stores and applies its decision).
 
+pub mod calls;
 pub mod checked;
 pub mod config;
 pub mod corosync;

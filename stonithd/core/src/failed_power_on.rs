@@ -1,4 +1,4 @@
-//! How a fencing daemon tells all nodes that it cannot switch a fenced node on again: by a private attribute of its own node.
+//! The released form of the report that a fenced node cannot be switched on again. Its successor is `LeftOff` in crmd-core.
 
 use std::fmt;
 

@@ -1,12 +1,13 @@
 //! The decisions of the fencing daemon: devices, topology levels, delays, retries, history.
 //!
 //! A [`Fencer`] is a state machine without clock, randomness or I/O. Its shell passes it each [`Input`] with the current
-//! time, carries out the resulting [`Command`]s, and wakes it at [`Fencer::poll_timeout`]. It must never report success
+//! time, carries out the resulting [`v2::Command`]s, and wakes it at [`Fencer::poll_timeout`]. It must never report success
 //! that no device has confirmed: off, verify, on, or the success of a delegated agent (safety.md, rules 23, 24 and 39).
 
 mod abilities;
 pub mod broken;
 mod command;
+mod compat;
 mod credentials;
 mod device;
 mod failed_power_on;
@@ -21,7 +22,8 @@ mod text;
 mod topology;
 
 pub use abilities::Abilities;
-pub use command::{Call, Command, Order, Severity};
+pub use command::{Call, Order, Severity};
+pub use compat::Command;
 pub use credentials::is_credential;
 pub use device::{
     Device, HostCheck, OUT_REASON, OUT_UNTIL, OutOfService, Verb, hypervisor, is_heartbeats,
@@ -37,3 +39,8 @@ pub use registry::{Problem, Registry};
 pub use settings::Settings;
 pub use text::host_list;
 pub use topology::Topology;
+
+/// The successors of released types. They can grow.
+pub mod v2 {
+    pub use crate::command::Command;
+}

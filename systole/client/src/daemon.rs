@@ -3,7 +3,8 @@
 use crate::exit;
 use cib::Element;
 use crmd_core::{
-    request::{Refusal, RefusalKind, Request, Response},
+    request::{self, Refusal, RefusalKind},
+    v2::{Request, Response},
     view::NodeView,
 };
 use proto::local::{
@@ -112,6 +113,7 @@ fn may_repeat(request: &Request) -> bool {
         | Request::FenceHistory { .. }
         | Request::FencingPauses
         | Request::History
+        | Request::LeftOff
         | Request::PauseFencing { .. }
         | Request::PrivateAttributes
         | Request::DampenedAttributes
@@ -423,7 +425,7 @@ impl Daemon {
     ///
     /// # Errors
     /// The request was refused, or the daemon does not answer.
-    pub fn call(
+    pub fn request(
         &mut self,
         request: &Request,
         limit: Option<Duration>,
@@ -445,6 +447,19 @@ impl Daemon {
             Ok(response) => Ok(response),
             Err(error) => Err(DaemonError::Answer(error.to_string())),
         }
+    }
+
+    /// The same for the released types, which every daemon can read.
+    ///
+    /// # Errors
+    /// The request was refused, or the daemon does not answer.
+    pub fn call(
+        &mut self,
+        request: &request::Request,
+        limit: Option<Duration>,
+    ) -> Result<request::Response, DaemonError> {
+        let answer = self.request(&request.clone().into(), limit)?.released();
+        answer.ok_or_else(|| DaemonError::Answer("it has no released form".to_owned()))
     }
 }
 
@@ -493,10 +508,12 @@ mod tests {
 
     #[test]
     fn only_what_may_happen_twice_is_asked_again() {
-        let set = |value: &str| Request::Attribute {
-            node: "alpha".into(),
-            name: "master-db".to_owned(),
-            value: Some(value.to_owned()),
+        let set = |value: &str| {
+            Request::attribute(
+                "alpha".into(),
+                "master-db".to_owned(),
+                Some(value.to_owned()),
+            )
         };
         assert!(may_repeat(&set("100")));
         assert!(!may_repeat(&set("value++")));

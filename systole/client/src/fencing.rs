@@ -1,15 +1,20 @@
 //! The tools' client of the fencing daemon: one blocking call at a time over its Unix socket.
 
 use crate::daemon::{DaemonError, require_full_member};
+use crmd_core::v2::calls::Answer;
+use crmd_core::v2::calls::ToFencer;
 use proto::fencing::{
     AskRequest, CanRequest, CheckRequest, Device, DevicesRequest, FenceReply, HistoryRequest,
     KeepRequest, Kept, Lookout, Machine, MonitorRequest, RegisterRequest, RouteRequest,
     SurveyRequest, fencing_client::FencingClient,
 };
-use std::time::Duration;
-use tokio::runtime::Runtime;
-use tonic::transport::Channel;
-use transport::config::{self, Config};
+use std::{collections::BTreeMap, time::Duration};
+use tokio::{runtime::Runtime, time::timeout};
+use tonic::{Status, transport::Channel};
+use transport::{
+    calls,
+    config::{self, Config},
+};
 
 /// The time limit for answers that need no device.
 pub const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -22,6 +27,7 @@ pub struct Fencing {
     /// This node.
     node: String,
     runtime: Runtime,
+    channel: Channel,
     client: FencingClient<Channel>,
 }
 
@@ -35,10 +41,11 @@ impl Fencing {
             &config.paths.stonithd_socket(),
             config.timing.local_connect_timeout_ms,
         ))?;
-        let client = FencingClient::new(channel);
+        let client = FencingClient::new(channel.clone());
         Ok(Self {
             node: config.node.name,
             runtime,
+            channel,
             client,
         })
     }
@@ -57,6 +64,29 @@ impl Fencing {
         let answer = self.client.register(limited(request, ANSWER_LIMIT));
         let answer = self.runtime.block_on(answer);
         answer.map(drop).map_err(DaemonError::Status)
+    }
+
+    /// Changes credentials of a configured device on this node only. An empty value removes its parameter.
+    pub fn correct_credentials(
+        &mut self,
+        device: &str,
+        changes: BTreeMap<String, String>,
+    ) -> Result<(), DaemonError> {
+        let call = ToFencer::correct_credentials(device.to_owned(), changes.clone());
+        let calling = calls::call::<Answer>(self.channel.clone(), &call);
+        let answer = self
+            .runtime
+            .block_on(async { timeout(ANSWER_LIMIT, calling).await });
+        let late = |_| Err(Status::deadline_exceeded("stonithd did not answer in time"));
+        match answer.unwrap_or_else(late).map_err(DaemonError::Status)? {
+            Some(_) => Ok(()),
+            // The daemon of release 0.5.0 takes a device without an agent for a correction.
+            None => self.register(RegisterRequest {
+                device: device.to_owned(),
+                parameters: changes.into_iter().collect(),
+                ..RegisterRequest::default()
+            }),
+        }
     }
 
     fn can(&mut self, target: &str) -> Result<Vec<Device>, DaemonError> {

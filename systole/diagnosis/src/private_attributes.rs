@@ -8,7 +8,7 @@ use crmd_core::{
 use std::time::Duration;
 
 /// The time that the daemon has for its answer.
-const LIMIT: Duration = Duration::from_millis(1200);
+pub(crate) const LIMIT: Duration = Duration::from_millis(1200);
 
 /// The private attributes of all nodes: node, name and value. `None` for a file, and if the daemon does not tell.
 pub(crate) fn ask(source: &mut Source) -> Option<Vec<(NodeName, String, String)>> {

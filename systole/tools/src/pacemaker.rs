@@ -39,6 +39,7 @@ const OF_CONTROLD: &[Setting] = &[
     cluster::STALL_TOLERANCE,
     cluster::LAST_MAN_STANDING,
     cluster::LOST_VOTER_POLICY,
+    cluster::HOLD_FEATURE_LEVEL,
 ];
 
 const DAEMONS: [Daemon; 6] = [

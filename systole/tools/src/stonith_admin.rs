@@ -14,10 +14,7 @@ use client::{
     source,
     values::{parameter, time_ms},
 };
-use crmd_core::{
-    request::{Request, Response},
-    view::Alone,
-};
+use crmd_core::{request::Request, v2, view::Alone};
 use diagnosis::fence_agents;
 use proto::fencing::AskRequest;
 use show::{CommandResult, Event};
@@ -472,12 +469,10 @@ fn document() -> Option<cib::Element> {
 /// that of this node.
 fn events(target: &str) -> Result<(Vec<Event>, bool), DaemonError> {
     let target = (target != "*").then(|| target.to_owned());
-    let request = Request::FenceHistory {
-        target: target.as_deref().map(Into::into),
-    };
-    let answer = Daemon::connect().and_then(|mut d| d.call(&request, Some(ANSWER_LIMIT)));
+    let request = v2::Request::fence_history(target.as_deref().map(Into::into));
+    let answer = Daemon::connect().and_then(|mut d| d.request(&request, Some(ANSWER_LIMIT)));
     match answer {
-        Ok(Response::FenceHistory(records)) => {
+        Ok(v2::Response::FenceHistory(records)) => {
             Ok((records.into_iter().map(Event::from).collect(), true))
         }
         Ok(other) => Err(DaemonError::Answer(format!("{other:?}"))),

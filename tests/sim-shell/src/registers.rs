@@ -3,7 +3,10 @@
 
 use crate::{network::MachineId, users, world::World};
 use cib::{Element, patch};
-use crmd_core::request::{CibChange, RefusalKind, Request, Response};
+use crmd_core::{
+    request::{CibChange, RefusalKind},
+    v2::{Request, Response},
+};
 use sim::configuration::change;
 use std::time::Duration;
 use tokio::time::sleep;

@@ -10,7 +10,7 @@ use crate::{
 use crmd::Client;
 use crmd_core::{
     entry::Ports,
-    request::{Request, Response},
+    v2::{Request, Response},
     view::NodeView,
 };
 use rand::Rng;
@@ -93,11 +93,7 @@ async fn clean_up(world: &World) -> turmoil::Result {
         if !world.lock().healed {
             continue;
         }
-        let everything = Request::Cleanup {
-            resource: None,
-            node: None,
-            failed_only: true,
-        };
+        let everything = Request::cleanup(None, None, true);
         let members = world.lock().members();
         for machine in 0..members {
             if ask(world, machine, everything.clone()).await.is_some() {
@@ -121,18 +117,15 @@ async fn join(world: &World, machine: MachineId) -> u64 {
     };
     let digest = format!("{machine:064x}{mark}");
     loop {
-        let token = Request::MakeToken {
-            digest: digest.clone(),
-            valid_s: 600,
-        };
-        let wish = Request::Join {
-            key: String::new(),
-            digest: digest.clone(),
-            node: node.as_str().into(),
-            addresses: vec![address.clone()],
-            ports: Ports::default(),
-            witness: false,
-        };
+        let token = Request::make_token(digest.clone(), 600);
+        let wish = Request::join(
+            digest.clone(),
+            String::new(),
+            node.as_str().into(),
+            vec![address.clone()],
+            Ports::default(),
+            false,
+        );
         if ask(world, 0, token).await == Some(Response::Done)
             && let Some(Response::Joined { member, .. }) = ask(world, 0, wish).await
         {
@@ -168,7 +161,7 @@ pub(crate) fn client(world: &World, machine: MachineId) -> Option<Client> {
 
 pub(crate) async fn ask(world: &World, machine: MachineId, request: Request) -> Option<Response> {
     let client = client(world, machine)?;
-    client.call(request, PATIENCE).await.ok()
+    client.request(request, PATIENCE).await.ok()
 }
 
 /// Changes the configuration at one member after another until the run ends.

@@ -13,8 +13,8 @@ use crate::{
 use crmd_core::{
     command::{AgentAction, ExecId},
     copies::{self, Report, State},
-    input::{AgentOutcome, ExecStatus, Input},
-    request::Request,
+    input::{AgentOutcome, ExecStatus},
+    v2::{Input, Request},
 };
 
 /// A running service: a resource, and the address it was started with.
@@ -121,11 +121,11 @@ impl World<'_> {
         if self.keeping(&resource).is_some() {
             self.set_score(node, &resource, &action.operation);
         } else if self.is_database(&resource) {
-            let request = Request::Attribute {
-                node: self.hosts[node].name.clone(),
-                name: format!("master-{resource}"),
+            let request = Request::attribute(
+                self.hosts[node].name.clone(),
+                format!("master-{resource}"),
                 value,
-            };
+            );
             self.ask_at(node, request, Purpose::Agent);
         }
     }
@@ -291,7 +291,7 @@ impl World<'_> {
             exec_ms: self.now - began_ms,
             queue_ms: 0,
         };
-        self.input(node, Input::AgentDone { exec, outcome });
+        self.input(node, Input::agent_done(exec, outcome));
         if let Some(action) = observed {
             self.observe(node, &action, rc);
         }
@@ -330,11 +330,11 @@ impl World<'_> {
             }
             _ => return,
         };
-        let request = Request::Attribute {
-            node: self.hosts[node].name.clone(),
-            name: copies::attribute(&service.0),
-            value: state.map(|state| Report::of(state).to_value()),
-        };
+        let request = Request::attribute(
+            self.hosts[node].name.clone(),
+            copies::attribute(&service.0),
+            state.map(|state| Report::of(state).to_value()),
+        );
         self.ask_at(node, request, Purpose::Agent);
     }
 

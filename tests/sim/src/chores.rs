@@ -16,7 +16,7 @@ use crate::{
     host::{Lost, Power, Standing},
     world::World,
 };
-use crmd_core::request::{Request, Response};
+use crmd_core::v2::{Request, Response};
 
 /// The time after which a shutdown no longer waits for the daemon.
 const STOPS_MS: u64 = 60_000;

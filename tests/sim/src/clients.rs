@@ -11,8 +11,9 @@ use crate::{
 };
 use cib::Element;
 use crmd_core::{
-    input::{ClientId, Input},
-    request::{RefusalKind, Request, Response},
+    input::ClientId,
+    request::RefusalKind,
+    v2::{Input, Request, Response},
 };
 
 /// Time after which a client gives up.
@@ -134,9 +135,9 @@ impl World<'_> {
         if let Some(daemon) = self.hosts[node].daemon.as_mut() {
             let term = daemon.leads_in;
             daemon.inbox.extend([
-                Input::Leader { term, leader: None },
-                Input::Leader { term, leader },
-                Input::LeaderReady { term },
+                Input::leader(term, None),
+                Input::leader(term, leader),
+                Input::leader_ready(term),
             ]);
             self.pump(node);
         }
@@ -200,11 +201,11 @@ impl World<'_> {
     fn attribute(&mut self) {
         let node = self.rng.index(self.universe.machines());
         let value = self.rng.below(100);
-        let request = Request::Attribute {
-            node: self.hosts[node].name.clone(),
-            name: "sim-attribute".to_owned(),
-            value: Some(value.to_string()),
-        };
+        let request = Request::attribute(
+            self.hosts[node].name.clone(),
+            "sim-attribute".to_owned(),
+            Some(value.to_string()),
+        );
         self.ask(request, Purpose::Noise);
     }
 
@@ -242,15 +243,15 @@ impl World<'_> {
     pub(crate) fn ask_to_fence(&mut self, target: usize) {
         let target = self.hosts[target].name.clone();
         self.note(None, format_args!("fencing of {target} is requested"));
-        let request = Request::Fence {
+        let request = Request::fence(
             target,
-            action: "reboot".to_owned(),
-            timeout_ms: match self.universe.twist {
+            "reboot".to_owned(),
+            match self.universe.twist {
                 Twist::SlowFencing | Twist::SlowMachines => 60_000,
                 _ => 10_000,
             },
-            origin: "root/sim".to_owned(),
-        };
+            "root/sim".to_owned(),
+        );
         self.ask(request, Purpose::Noise);
     }
 
@@ -294,7 +295,7 @@ impl World<'_> {
             what: (!long).then(|| format!("{request:?}")),
         };
         self.asked.insert(client, asked);
-        let input = Input::Client { client, request };
+        let input = Input::client(client, request);
         self.after(0, Event::ForDaemon { node, epoch, input });
         self.after(patience_ms, Event::Patience { client, epoch });
     }
@@ -318,7 +319,7 @@ impl World<'_> {
         let Some(asked) = self.asked.remove(&client) else {
             return;
         };
-        let (node, input) = (asked.node, Input::ClientGone { client });
+        let (node, input) = (asked.node, Input::client_gone(client));
         let host = &self.hosts[node];
         let worked = host.epoch() == Some(epoch) && !host.paused && host.woke_ms <= asked.asked_ms;
         if let Some(what) = asked.what.filter(|_| worked) {

@@ -11,10 +11,10 @@ use crate::{
 use crmd_core::{
     Node,
     broken::Omission,
-    command::{Command, NO_RESULT, Severity},
-    entry::Entry,
+    command::{NO_RESULT, Severity},
     ids::{Now, RaftId},
-    input::{FenceOutcome, Input, ProposeError},
+    input::{FenceOutcome, ProposeError},
+    v2::{Command, Entry, Input},
 };
 use std::{
     any::Any,
@@ -65,7 +65,7 @@ impl World<'_> {
         if self.trace.is_on() && !is_beat(&input) {
             self.note(Some(node), format_args!("< {}", show_input(&input)));
         }
-        if let Input::LeaderReady { term } = &input
+        if let Input::LeaderReady { term, .. } = &input
             && let Some(daemon) = self.hosts[node].daemon.as_mut()
         {
             daemon.leads_in = *term;
@@ -73,7 +73,7 @@ impl World<'_> {
         // The core would notice this omission at once, but a checker is to show that it does.
         let checks_itself = crate::omissions::omitted() != Some(Omission::RelatedDoNotWait);
         self.guarded(node, "handle", |core, now| {
-            core.handle(now, input);
+            core.take(now, input);
             if checks_itself {
                 assert_eq!(core.check_invariants(), Ok(()), "an invariant is broken");
             }
@@ -101,7 +101,7 @@ impl World<'_> {
             daemon.and_then(|d| Some(d.raft.store().facts_in(d.core.wanted_entries()?)))
         {
             self.guarded(node, "read ahead", |core, now| {
-                core.read_ahead(now, &entries)
+                core.take(now, Input::ReadAhead(entries))
             });
         }
     }
@@ -135,7 +135,7 @@ impl World<'_> {
                 return any;
             };
             let epoch = daemon.epoch;
-            let Some(command) = daemon.core.poll_command() else {
+            let Some(command) = daemon.core.next_command() else {
                 return any;
             };
             any = true;
@@ -164,17 +164,19 @@ impl World<'_> {
         };
         match command {
             Command::Send { .. } if mute => {}
-            Command::Send { to, message } => match self.index(&to) {
+            Command::Send { to, message, .. } => match self.index(&to) {
                 Some(to) if to != node && !self.has_link(node, to) => {}
                 Some(to) if to != node => self.post(node, to, Parcel::Core(message)),
                 Some(_) => {
                     let from = to;
-                    let input = Input::Received { from, message };
+                    let input = Input::received(from, message);
                     self.after(0, Event::ForDaemon { node, epoch, input });
                 }
                 None => {}
             },
-            Command::ProbeHost { peer, deadline_ms } => {
+            Command::ProbeHost {
+                peer, deadline_ms, ..
+            } => {
                 if let Some(peer) = self.index(&peer) {
                     self.probe(node, peer, deadline_ms);
                 }
@@ -182,22 +184,26 @@ impl World<'_> {
             Command::AskPower {
                 target, timeout_ms, ..
             } => self.ask_power(node, target, timeout_ms),
-            Command::Propose { proposal, entry } if daemon.is_disk_hung => {
-                daemon.unwritten.push((proposal, daemon.leads_in, entry))
-            }
+            Command::Propose {
+                proposal, entry, ..
+            } if daemon.is_disk_hung => daemon.unwritten.push((proposal, daemon.leads_in, entry)),
             Command::Campaign | Command::ChangeVoters { .. } if daemon.is_disk_hung => {}
             Command::FoundGeneration(founding) => daemon.raft.found(now, founding),
-            Command::AdoptLog { from, term } => self.adopt_log(node, &from, term),
-            Command::Propose { proposal, entry } => {
+            Command::AdoptLog { from, term, .. } => self.adopt_log(node, &from, term),
+            Command::Propose {
+                proposal, entry, ..
+            } => {
                 let term = daemon.leads_in;
                 daemon.raft.propose(now, proposal, term, entry);
             }
             Command::Campaign => daemon.raft.campaign(now),
-            Command::TransferLeadership { to } => daemon.raft.transfer(now, to),
+            Command::TransferLeadership { to, .. } => daemon.raft.transfer(now, to),
             Command::TakeOver(takeover) => daemon.raft.take_over(now, takeover),
             Command::FeedWatchdog { .. } => self.feed_watchdog(node, epoch),
             Command::StopWatchdog => host.reset_ms = None,
-            Command::ChangeVoters { voters, learners } => {
+            Command::ChangeVoters {
+                voters, learners, ..
+            } => {
                 daemon.raft.change(now, voters, learners);
             }
             Command::Journal(record) => host.journal.push(record),
@@ -206,45 +212,45 @@ impl World<'_> {
                 exec,
                 record,
                 action,
+                ..
             } => {
                 host.journal.push(record);
                 self.run_agent(node, exec, action);
             }
-            Command::KillAgent { exec } => self.kill_agent(node, exec),
-            Command::Schedule { run, cib, now_s } => {
+            Command::KillAgent { exec, .. } => self.kill_agent(node, exec),
+            Command::Schedule {
+                run, cib, now_s, ..
+            } => {
                 self.statistics.schedules += 1;
                 // A panic leaves no memory behind that the next run could stumble over.
                 let (schedule, mut memory) = (self.schedule, MEMORY.take());
                 match catch_unwind(AssertUnwindSafe(|| schedule(&cib, now_s, &mut memory))) {
                     Ok((decision, causes)) => {
                         MEMORY.set(memory);
-                        let has_use =
-                            self.hosts[node].coordinates() || !decision.fencing.is_empty();
-                        if let Some(daemon) = self.hosts[node].daemon.as_mut().filter(|_| has_use) {
-                            daemon.core.note_causes(run, causes);
-                        }
-                        let decision = Box::new(decision);
-                        let input = Input::Scheduled { run, decision };
+                        let (decision, causes) = (Box::new(decision), Some(Box::new(causes)));
+                        let input = Input::scheduled(run, decision, causes);
                         let took_ms = self.rng.range(1, 15);
                         self.after(took_ms, Event::ForDaemon { node, epoch, input });
                     }
                     Err(panic) => self.panicked(node, "schedule", &*panic),
                 }
             }
-            Command::Fence(order) => {
+            Command::Fence { order, without, .. } if without.is_empty() => {
                 self.check_maintenance(node, &order);
                 self.fence(node, order);
             }
             // The end of a reboot leaves out the devices that had no part in it.
-            Command::FenceWithout { order, .. } if order.action == "on" => self.fence(node, order),
-            Command::FenceWithout { order, .. } => {
+            Command::Fence { order, .. } if order.action == "on" => self.fence(node, order),
+            Command::Fence { order, .. } => {
                 let reason = "there is no other device".to_owned();
                 let (intent, outcome) = (order.intent, FenceOutcome::Failed { reason });
-                let input = Input::FenceDone { intent, outcome };
+                let input = Input::fence_done(intent, outcome);
                 self.after(1, Event::ForDaemon { node, epoch, input });
             }
-            Command::Reply { client, response } => self.replied(client, &response),
-            Command::RenumberLife { number } => {
+            Command::Reply {
+                client, response, ..
+            } => self.replied(client, &response),
+            Command::RenumberLife { number, .. } => {
                 host.life.number = number;
                 host.empty_run();
                 self.end_daemon(node, true);
@@ -270,13 +276,16 @@ impl World<'_> {
             }
             Command::Changed {
                 configuration: true,
+                ..
             } => host.save_briefing(),
             Command::Changed { .. }
             | Command::Transition(_)
             | Command::DistrustLog
             | Command::TrustLog
             | Command::Log { .. }
+            | Command::Sides(_)
             | Command::Alert(_) => {}
+            other => unreachable!("the simulator cannot carry out {other:?}"),
         }
     }
 
@@ -330,13 +339,13 @@ impl World<'_> {
         };
         let end @ (term, index) = daemon.raft.store().last();
         if std::mem::replace(&mut daemon.reported_end, end) != end {
-            daemon.inbox.push_back(Input::LogEnds { term, index });
+            daemon.inbox.push_back(Input::log_ends(term, index));
         }
         let voters = &daemon.raft.store().config().1.voters;
         if *voters != daemon.reported_voters {
             let voters = voters.clone();
             daemon.reported_voters.clone_from(&voters);
-            daemon.inbox.push_back(Input::VotersInLog { voters });
+            daemon.inbox.push_back(Input::voters_in_log(voters));
         }
     }
 
@@ -348,24 +357,21 @@ impl World<'_> {
             Output::ForcedOut(down) => return self.look_at(&down),
             Output::Leader(term, leader) => {
                 let leader = leader.and_then(|l| name(self, l));
-                vec![Input::Leader { term, leader }]
+                vec![Input::leader(term, leader)]
             }
-            Output::Ready(term) => vec![Input::LeaderReady { term }],
+            Output::Ready(term) => vec![Input::leader_ready(term)],
             Output::Apply(index, payload) => {
                 self.tell_commit(node, index);
                 applied(index, self.perhaps_flipped(node, payload))
             }
             Output::Installed(snapshot) => vec![
-                Input::SnapshotInstalled {
-                    snapshot: snapshot.data.clone(),
-                    index: snapshot.index,
-                },
+                Input::snapshot_installed(snapshot.data.clone(), snapshot.index),
                 members(&snapshot.config),
             ],
             Output::Proposed(proposal, result) => {
                 let result =
                     result.map_err(|l| ProposeError::NotLeader(l.and_then(|l| name(self, l))));
-                vec![Input::Proposed { proposal, result }]
+                vec![Input::proposed(proposal, result)]
             }
         };
         if let Some(daemon) = self.hosts[node].daemon.as_mut() {
@@ -507,7 +513,7 @@ impl World<'_> {
     fn show_command(&mut self, node: usize, command: &Command) {
         match command {
             Command::Send {
-                message: crmd_core::message::Message::Beat(_),
+                message: crmd_core::v2::Message::Beat(_),
                 ..
             } => {}
             Command::Log {
@@ -516,13 +522,13 @@ impl World<'_> {
             }
             | Command::Changed { .. }
             | Command::Transition(_) => {}
-            Command::Log { severity, text } => {
+            Command::Log { severity, text, .. } => {
                 self.note(Some(node), format_args!("{severity:?}: {text}"));
             }
             Command::Schedule { run, .. } => {
                 self.note(Some(node), format_args!("> Schedule {run}"));
             }
-            Command::Fence(order) => {
+            Command::Fence { order, .. } => {
                 self.note(Some(node), format_args!("> Fence {}", describe(order)));
             }
             other => self.note(Some(node), format_args!("> {other:?}")),
@@ -546,7 +552,7 @@ fn with_another_address(patch: &str) -> Option<String> {
 }
 
 fn applied(index: u64, payload: Payload) -> Vec<Input> {
-    let entry = |entry| Input::Applied { index, entry };
+    let entry = |entry| Input::applied(index, entry);
     match payload {
         Payload::Blank => vec![entry(Entry::Blank)],
         Payload::Fact(fact) => vec![entry((*fact).clone())],
@@ -555,14 +561,11 @@ fn applied(index: u64, payload: Payload) -> Vec<Input> {
 }
 
 fn members(config: &crate::raft::Config) -> Input {
-    Input::RaftMembers {
-        voters: config.voters.clone(),
-        learners: config.learners.clone(),
-    }
+    Input::raft_members(config.voters.clone(), config.learners.clone())
 }
 
 fn is_beat(input: &Input) -> bool {
-    use crmd_core::message::Message;
+    use crmd_core::v2::Message;
     matches!(
         input,
         Input::Tick
@@ -576,7 +579,7 @@ fn is_beat(input: &Input) -> bool {
 
 fn show_input(input: &Input) -> String {
     match input {
-        Input::Scheduled { run, decision } => {
+        Input::Scheduled { run, decision, .. } => {
             let steps = &decision.graph.synapses;
             let actions: Vec<String> = steps
                 .iter()

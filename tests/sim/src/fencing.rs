@@ -17,8 +17,8 @@ use crmd_core::{
     command::FenceOrder,
     entry::Grade,
     ids::{NodeName, RaftId},
-    input::{DeviceSays, FenceOutcome, Input},
-    request::Request,
+    input::{DeviceSays, FenceOutcome},
+    v2::{Input, Request},
     view::WIRING,
 };
 
@@ -127,7 +127,7 @@ impl World<'_> {
             by: self.hosts[node].name.clone(),
             tried: String::new(),
         };
-        let input = Input::FenceDone { intent, outcome };
+        let input = Input::fence_done(intent, outcome);
         self.after(1, Event::ForDaemon { node, epoch, input });
     }
 
@@ -217,7 +217,7 @@ impl World<'_> {
             is_on,
         };
         let said = is_on.map(says).into_iter().collect();
-        let (node, input) = (by, Input::PowerSaid { peer, said });
+        let (node, input) = (by, Input::power_said(peer, said));
         self.after(took_ms, Event::ForDaemon { node, epoch, input });
     }
 
@@ -353,7 +353,7 @@ impl World<'_> {
             let target = Some(self.hosts[*node].name.clone());
             self.statistics.interventions += 1;
             self.steps
-                .push_back(Step::Ask(Request::ForgetFencing { target }));
+                .push_back(Step::Ask(Request::forget_fencing(target)));
         }
     }
 
@@ -447,7 +447,7 @@ impl World<'_> {
     fn fence_report(&mut self, shot: &Shot, outcome: FenceOutcome) {
         let intent = shot.order.intent.clone();
         let (node, epoch) = (shot.by, shot.epoch);
-        let input = Input::FenceDone { intent, outcome };
+        let input = Input::fence_done(intent, outcome);
         self.after(1, Event::ForDaemon { node, epoch, input });
     }
 

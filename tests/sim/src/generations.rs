@@ -16,7 +16,7 @@ use crmd_core::{
     command::FenceOrder,
     generation,
     ids::{RaftId, Term},
-    input::Input,
+    v2::Input,
     view::Concern,
 };
 
@@ -113,7 +113,7 @@ impl World<'_> {
                 Event::ForDaemon {
                     node,
                     epoch,
-                    input: Input::Storage { trouble },
+                    input: Input::storage(trouble),
                 },
             );
             for at_ms in [3_000, 20_000, 40_000] {
@@ -138,7 +138,7 @@ impl World<'_> {
         }
         // The core may have asked for an election meanwhile.
         daemon.raft.campaign(now);
-        self.input(node, Input::Storage { trouble: None });
+        self.input(node, Input::storage(None));
     }
 
     /// Replaces a node's log by that of another, and restarts its daemon.

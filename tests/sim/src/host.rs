@@ -12,10 +12,10 @@ use crate::{
 use crmd_core::{
     Node,
     command::ProposalId,
-    entry::{Entry, Member},
+    entry::Member,
     ids::{Incarnation, Life, NodeName, Now, RaftId, Term},
-    input::Input,
     journal::JournalRecord,
+    v2::{Entry, Input},
 };
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},

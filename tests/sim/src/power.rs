@@ -11,7 +11,7 @@ use crate::{
 use crmd_core::{
     Identity, Node,
     agents::{AgentName, Declared},
-    input::Input,
+    v2::Input,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -113,7 +113,7 @@ impl World<'_> {
             version: "sim".to_owned(),
             member: host.member.clone(),
         };
-        let core = Node::new(identity, settings, host.now(now));
+        let core = Node::create(identity, settings, host.now(now));
         let store = std::mem::take(&mut host.store);
         host.daemon = Some(Daemon {
             epoch,
@@ -166,7 +166,7 @@ impl World<'_> {
             restart: Some(BTreeSet::new()),
             ..Declared::default()
         };
-        self.input(node, Input::AgentDeclares { agent, declared });
+        self.input(node, Input::agent_declares(agent, declared));
     }
 
     /// Ends the daemon's process. Agents keep running.

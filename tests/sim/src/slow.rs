@@ -21,7 +21,7 @@ use crate::{
 use crmd_core::{
     command::AgentAction,
     ids::{NodeName, Term},
-    request::Request,
+    v2::Request,
 };
 
 /// How long the faults and the work last.

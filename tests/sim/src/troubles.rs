@@ -14,7 +14,7 @@ use crate::{
     wanted::Kind,
     world::{Event, World},
 };
-use crmd_core::request::Request;
+use crmd_core::v2::Request;
 
 impl World<'_> {
     /// Causes the trouble of this universe.

@@ -12,8 +12,9 @@ use crate::{
 use crmd_core::{
     broken::Omission,
     ids::RaftId,
-    input::{HostFinding, Input},
-    message::{Message, OrderKind, PeerIdentity},
+    input::HostFinding,
+    message::{OrderKind, PeerIdentity},
+    v2::{Input, Message},
 };
 
 /// For how long after a device's "off" the core still expects messages of the target: two heartbeats.
@@ -108,7 +109,7 @@ impl World<'_> {
     fn disown(&mut self, node: usize, peer: usize) {
         if let Some(epoch) = self.hosts[node].epoch().filter(|_| self.hears(node, peer)) {
             let by = self.hosts[peer].name.clone();
-            let input = Input::Disowned { by };
+            let input = Input::disowned(by);
             self.after(1, Event::ForDaemon { node, epoch, input });
         }
     }
@@ -118,7 +119,9 @@ impl World<'_> {
         let are_full = !self.hosts[node].is_remote() && !self.hosts[peer].is_remote();
         if are_full && self.hosts[peer].daemon.is_some() && self.hears(node, peer) {
             let id = self.hosts[peer].member.raft_id;
-            self.guarded(node, "meet a stranger", |core, _| core.meet_stranger(id));
+            self.guarded(node, "meet a stranger", |core, now| {
+                core.take(now, Input::met_stranger(id))
+            });
         }
     }
 
@@ -146,14 +149,14 @@ impl World<'_> {
 
     fn greeting_of(&self, from: usize) -> Input {
         let host = &self.hosts[from];
-        Input::Greeted {
-            from: host.name.clone(),
-            daemon: PeerIdentity {
+        Input::greeted(
+            host.name.clone(),
+            PeerIdentity {
                 life: host.life.clone(),
                 incarnation: host.incarnation,
             },
-            member: Some(host.member.clone()),
-        }
+            Some(host.member.clone()),
+        )
     }
 
     fn transmit(&mut self, from: usize, to: usize, lane: Lane, parcel: Parcel) {
@@ -260,7 +263,7 @@ impl World<'_> {
     pub(crate) fn closed(&mut self, node: usize, epoch: u64, peer: usize) {
         if self.hosts[node].epoch() == Some(epoch) {
             let peer = self.hosts[peer].name.clone();
-            self.input(node, Input::LinkClosed { peer });
+            self.input(node, Input::link_closed(peer));
         }
     }
 
@@ -285,7 +288,7 @@ impl World<'_> {
             Parcel::Core(message) => {
                 self.hosts[to].heard_ms = self.hosts[to].heard_ms.max(way.sent_ms);
                 let from = self.hosts[from].name.clone();
-                self.input(to, Input::Received { from, message });
+                self.input(to, Input::received(from, message));
             }
             Parcel::Raft([id, meant], wire) => {
                 let now = self.now;
@@ -340,7 +343,7 @@ impl World<'_> {
             HostFinding::Silent => until_ms.saturating_sub(self.now),
             _ => self.net.delay(&mut self.rng),
         };
-        let input = Input::HostProbed { peer, finding };
+        let input = Input::host_probed(peer, finding);
         self.after(delay_ms, Event::ForDaemon { node, epoch, input });
     }
 

@@ -24,12 +24,11 @@ use crate::{
 use cib::Element;
 use crmd_core::{
     command::FenceOrder,
-    entry::{Entry, Member, Ports},
+    entry::{Member, Ports},
     ids::{NodeName, RaftId},
-    input::{ClientId, Input},
+    input::ClientId,
     level::Level,
-    message::Message,
-    request::Response,
+    v2::{Entry, Input, Message, Response},
 };
 use scheduler::{Causes, Decision, Memory};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -587,22 +586,16 @@ fn machine(index: usize, universe: &Universe, rng: &mut Rng) -> Host {
     let with_keys = (0..count).filter(|i| universe.has_chores() || universe.is_witness(*i));
     let keys = with_keys.map(|i| {
         let Member { node, raft_id, .. } = member(i);
-        Entry::TokenUsed {
-            digest: String::new(),
-            node,
-            key: key(i),
-            raft_id,
-            witness: universe.is_witness(i),
-        }
+        Entry::token_used(String::new(), node, key(i), raft_id, universe.is_witness(i))
     });
     let members = (0..count).map(|i| Entry::MemberAdded(member(i)));
-    let level = universe.continues.then_some(Entry::FeatureLevel {
-        level: if universe.plain_majority {
+    let level = universe
+        .continues
+        .then_some(Entry::feature_level(if universe.plain_majority {
             Level::FOUR
         } else {
             Level::THREE
-        },
-    });
+        }));
     let facts = level.into_iter().chain(keys).chain(members);
     let mut host = Host::new(member(index), Store::with(config, facts));
     host.credentials.key = key(index);

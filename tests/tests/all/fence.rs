@@ -397,6 +397,11 @@ fn a_switch_port_stays_down_and_its_node_gets_nothing_until_it_is_unfenced() {
         "was given its access back by switch",
     ];
     assert!(lines.iter().all(|line| history.contains(line)), "{history}");
+    let history = says("stonith_admin --history '*'");
+    assert!(
+        history.contains("not switched off") && !history.contains("verified"),
+        "{history}"
+    );
 }
 
 #[test]

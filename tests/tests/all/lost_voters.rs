@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
+mod two_versions;
+
 use std::{fs, path::PathBuf};
 use tests::{
     CommandLab,

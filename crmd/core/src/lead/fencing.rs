@@ -16,7 +16,7 @@ use crate::{
     cause::{Cause, THE_CLUSTER},
     command::{FenceOrder, Severity},
     confirmation::Confirmation,
-    entry::{Entry, Grade},
+    entry::Grade,
     history,
     ids::NodeName,
     input::{FenceOutcome, ProposeError},
@@ -24,7 +24,8 @@ use crate::{
     member::fencing::{Record, backoff::LONGEST_MS, reboots},
     membership::Reach,
     message::OrderKind,
-    request::{Refusal, RefusalKind, Response, refused},
+    request::{Refusal, RefusalKind, refused},
+    v2::{Entry, Response},
 };
 use cib::fencing::{Action, Kind};
 use operations::{Comeback, Context, Demand, Fencing, Operations};
@@ -169,8 +170,8 @@ impl Lead<'_> {
             if let Some(reason) = self.local.power_ons.end_of(&reboot)
                 && self.once(&reboot.record.target, "end of reboot")
             {
-                self.propose(Entry::FenceCalledOff {
-                    intent: reboots::order_for(&reboot.record.intent),
+                self.propose(Entry::RebootEnded {
+                    intent: reboot.record.intent,
                     target: reboot.record.target,
                     reason: reason.to_owned(),
                 });
@@ -244,8 +245,13 @@ impl Lead<'_> {
                     action: Action::On.to_string(),
                     ..order
                 };
-                self.local
-                    .fire_shot(power_on, Record::Intent { deadline_ms });
+                self.local.fire_shot(
+                    power_on,
+                    Record::Intent {
+                        deadline_ms,
+                        is_resumed: false,
+                    },
+                );
             }
             return self.fence_done(intent, outcome);
         }
@@ -264,7 +270,14 @@ impl Lead<'_> {
                 self.end_step(step, true);
             }
         }
-        if let Some(refused) = self.local.fire_shot(order, Record::Intent { deadline_ms }) {
+        let is_resumed = self.c.fencing.is_adopted(intent);
+        if let Some(refused) = self.local.fire_shot(
+            order,
+            Record::Intent {
+                deadline_ms,
+                is_resumed,
+            },
+        ) {
             self.fence_done(intent, refused);
         }
     }
@@ -286,11 +299,6 @@ impl Lead<'_> {
 
     /// A cancellation is in the log.
     pub(super) fn called_off(&mut self, intent: &str, target: &NodeName, reason: &str) {
-        if reboots::ends_a_reboot(intent) {
-            self.c.proposals.committed(target, "end of reboot");
-            let text = format!("the reboot of {target} has ended: {reason}");
-            return self.log(Severity::Info, text);
-        }
         let text = format!("fencing of {target} cancelled: {reason}");
         self.log(Severity::Info, text.clone());
         let Some(fencing) = self.c.fencing.remove(intent) else {
@@ -310,6 +318,7 @@ impl Lead<'_> {
             result,
             device,
             by,
+            proven,
             ..
         } = entry
         else {
@@ -317,8 +326,11 @@ impl Lead<'_> {
         };
         let fencing = self.c.fencing.remove(intent);
         let action = fencing.as_ref().map_or(Action::Off, |f| f.action);
-        let confirmed =
-            |grade: &Grade| Confirmation::of(*grade, action, device, &self.local.facts.state.cib);
+        let confirmed = |grade: &Grade| {
+            proven.unwrap_or_else(|| {
+                Confirmation::by(*grade, action, device, &self.local.facts.devices)
+            })
+        };
         let (severity, text) = match result.as_ref().map(confirmed) {
             Ok(Confirmation::AccessRestored) => (
                 Severity::Info,

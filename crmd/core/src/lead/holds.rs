@@ -8,7 +8,6 @@ pub(in crate::lead) mod vanished;
 
 use crate::{
     command::Severity,
-    entry::Entry,
     history,
     ids::NodeName,
     lead::{Coordinator, Lead},
@@ -19,6 +18,7 @@ use crate::{
         reports::concerns::Finding,
     },
     status::HeldStatus,
+    v2::Entry,
 };
 use cib::Element;
 use first_sync::FirstSync;

@@ -1,7 +1,12 @@
 //! Converts released types, which cannot grow, into their successors.
 
 use super::fencing::devices::Devices;
-use crate::{confirmation::Confirmation, entry::Grade};
+use crate::{
+    confirmation::Confirmation,
+    entry::{Entry, Grade},
+    ids::Index,
+    state::Replicated,
+};
 use cib::{Element, fencing::Action};
 use serde::{
     Deserialize as _,
@@ -13,7 +18,11 @@ impl Confirmation {
     /// that is not configured is taken to switch power.
     #[must_use]
     pub fn of(grade: Grade, action: Action, devices: &str, cib: &Element) -> Self {
-        let configured = Devices::of(cib);
+        Self::by(grade, action, devices, &Devices::of(cib))
+    }
+
+    /// The same for devices that have been read.
+    pub(crate) fn by(grade: Grade, action: Action, devices: &str, configured: &Devices) -> Self {
         let is_of_access = configured.guard_only_access(devices);
         match (action, grade) {
             (Action::On, _) if is_of_access => Self::AccessRestored,
@@ -43,6 +52,13 @@ impl From<Grade> for Confirmation {
             Grade::Asked => Self::Asked,
             Grade::Human => Self::Human,
         }
+    }
+}
+
+impl Replicated {
+    /// The released form of [`Self::apply_entry`].
+    pub fn apply(&mut self, index: Index, entry: &Entry) -> bool {
+        self.apply_entry(index, &entry.clone().into())
     }
 }
 

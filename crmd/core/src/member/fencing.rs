@@ -26,13 +26,14 @@ pub(crate) mod watchdog;
 pub(crate) mod wiring;
 
 use crate::{
-    command::{Command, FenceOrder, Severity},
+    command::{FenceOrder, Severity},
     confirmation::Confirmation,
     entry::Grade,
     ids::NodeName,
     input::FenceOutcome,
     member::{Outbox, peers::roster::Roster},
     status::{Others, Own, Statuses},
+    v2::Command,
 };
 use backoff::Backoff;
 use devices::Devices;
@@ -65,7 +66,11 @@ pub(crate) struct Engine<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Record {
     /// Its intent is committed, and the coordinator waits for the outcome until this time.
-    Intent { deadline_ms: u64 },
+    Intent {
+        deadline_ms: u64,
+        /// An earlier coordinator has committed it.
+        is_resumed: bool,
+    },
     /// Nothing could be committed, so it is among this node's open orders.
     OpenOrder,
 }
@@ -85,9 +90,12 @@ impl Engine<'_> {
     /// No device may be used. The caller passes that failure to [`Self::finish`] like any other outcome.
     pub(crate) fn fire(&mut self, order: FenceOrder, record: Record) -> Result<(), FenceOutcome> {
         let (roster, devices) = (self.roster, self.devices);
-        let (deadline_ms, alone) = match record {
-            Record::Intent { deadline_ms } => (deadline_ms, false),
-            Record::OpenOrder => (roster.ms() + order.timeout_ms + AGAIN_MS, true),
+        let (deadline_ms, alone, is_resumed) = match record {
+            Record::Intent {
+                deadline_ms,
+                is_resumed,
+            } => (deadline_ms, false, is_resumed),
+            Record::OpenOrder => (roster.ms() + order.timeout_ms + AGAIN_MS, true, false),
         };
         if alone && order.action().fences() {
             self.change_open_orders(|orders| {
@@ -112,17 +120,24 @@ impl Engine<'_> {
             statuses,
             logged: self.sbd,
         };
-        let given = self.wiring.order_fencing(&seen, &sbd, order, self.out);
-        given.map_err(|reason| FenceOutcome::Failed { reason })
+        let without = self.wiring.devices_to_avoid(&seen, &sbd, &order);
+        let without = without.map_err(|reason| FenceOutcome::Failed { reason })?;
+        self.out.push(Command::Fence {
+            order,
+            without,
+            is_resumed,
+        });
+        Ok(())
     }
 
     /// Gives the order that ends a reboot. It names the `level` that has switched the node off, by leaving out all other devices.
     pub(crate) fn switch_on(&mut self, order: FenceOrder, level: &str) {
         let is_other = |id: &&str| !devices::ids_in(level).any(|used| used == *id);
-        let devices = Vec::from_iter(self.devices.ids().filter(is_other).map(str::to_owned));
-        self.out.push(match devices.is_empty() {
-            true => Command::Fence(order),
-            false => Command::FenceWithout { order, devices },
+        let without = Vec::from_iter(self.devices.ids().filter(is_other).map(str::to_owned));
+        self.out.push(Command::Fence {
+            order,
+            without,
+            is_resumed: false,
         });
     }
 

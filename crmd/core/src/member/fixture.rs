@@ -11,13 +11,14 @@ use super::{
     quorum::Quorum,
 };
 use crate::{
-    entry::{Entry, Grade, Member, Ports},
+    entry::{Grade, Member, Ports},
     ids::{Life, NodeName, Stamp},
     membership::Membership,
     message::{Beat, Proof},
     pauses::{ActivePauses, PauseEnds},
     settings::Settings,
     state::Replicated,
+    v2::Entry,
 };
 use cib::fencing::Action;
 use std::collections::BTreeSet;
@@ -93,7 +94,7 @@ impl Scene {
     }
 
     pub(super) fn apply(&mut self, entry: &Entry) {
-        self.log.apply(self.log.applied + 1, entry);
+        self.log.apply_entry(self.log.applied + 1, entry);
     }
 
     /// A heartbeat of a node's first life arrives.

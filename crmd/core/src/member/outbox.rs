@@ -1,13 +1,11 @@
 //! The commands that the parts of a node give to the shell.
 
 use crate::{
-    command::{Command, ProposalId, RunId, Severity},
-    entry::Entry,
+    command::{ProposalId, RunId, Severity},
     ids::NodeName,
     input::ClientId,
     invariant::{Checked, ensure},
-    message::Message,
-    request::Response,
+    v2::{Command, Entry, Message, Response},
 };
 use cib::Element;
 use std::{

@@ -11,7 +11,6 @@
 use crate::{
     attributes::Attribute,
     electorate::Majority,
-    entry::Entry,
     ids::{Life, NodeName, RaftId},
     level::Level,
     member::{
@@ -20,6 +19,7 @@ use crate::{
         peers::{raft_view::Raft, roster::Roster},
     },
     state::{MemberState, Replicated},
+    v2::Entry,
 };
 use cib::{Element, options::cluster::LAST_MAN_STANDING};
 use std::collections::{BTreeMap, BTreeSet};
@@ -288,7 +288,7 @@ mod tests {
     /// Applies these entries, and restarts from a snapshot.
     fn after(mut state: Replicated, entries: &[Entry]) -> Replicated {
         for entry in entries {
-            state.apply(state.applied + 1, entry);
+            state.apply_entry(state.applied + 1, entry);
         }
         Replicated::restore(&state.snapshot()).unwrap()
     }

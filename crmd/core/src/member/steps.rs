@@ -6,8 +6,7 @@ mod view_change;
 
 use crate::{
     attributes::{Attribute, WithoutQuorum},
-    command::{AgentAction, Command, RunId, Severity},
-    entry::Entry,
+    command::{AgentAction, RunId, Severity},
     host::HostEvent,
     ids::{Life, NodeName},
     member::{
@@ -18,6 +17,7 @@ use crate::{
     membership::Membership,
     message::Beat,
     status::Others,
+    v2::{Command, Entry},
 };
 use scheduler::Decision;
 

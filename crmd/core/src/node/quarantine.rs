@@ -2,8 +2,11 @@
 
 use super::Node;
 use crate::{
-    command::Severity, entry::Entry, ids::NodeName, member::peers::hand_over::HandOver,
-    message::Message, state::Replicated,
+    command::Severity,
+    ids::NodeName,
+    member::peers::hand_over::HandOver,
+    state::Replicated,
+    v2::{Entry, Message},
 };
 
 /// Number of blank entries to append for each state request.

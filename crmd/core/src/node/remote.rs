@@ -3,7 +3,7 @@
 use super::Node;
 use crate::{
     attributes::Attribute, command::Severity, entry::Member, evaluate, ids::NodeName,
-    member::view_change::split_brain::claims_lead, message::Message,
+    member::view_change::split_brain::claims_lead, v2::Message,
 };
 use std::collections::BTreeSet;
 

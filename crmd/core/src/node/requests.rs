@@ -3,7 +3,7 @@
 use super::Node;
 use crate::{
     Successor,
-    attributes::{self, Attribute},
+    attributes::Attribute,
     broken::{self, Breakage},
     command::Severity,
     ids::Now,
@@ -11,8 +11,8 @@ use crate::{
     lead::Origin,
     level::Level,
     member::{Local, fencing::own_orders::FenceRequest, peers::remote_rights},
-    message::Message,
-    request::{RefusalKind, Request, Response, refused},
+    request::{RefusalKind, refused},
+    v2::{LeftOff, Message, Request, Response},
 };
 
 impl Node {
@@ -27,6 +27,9 @@ impl Node {
     }
 
     pub(crate) fn client(&mut self, client: ClientId, mut request: Request) {
+        if let Request::ReportLeftOff { by, node, failure } = request {
+            request = LeftOff::request(by, &node, failure);
+        }
         if let Some(name) = request.node_mut()
             && let Some(member) = self.local.facts.state.member_called(name)
         {
@@ -76,9 +79,7 @@ impl Node {
             }
             // A monitor that reports about its own node needs nobody's consent, and does not wait.
             Request::Attribute { node, name, value }
-                if node == *self.name()
-                    && self.local.alone_state().is_some()
-                    && !attributes::needs_consent(&name) =>
+                if node == *self.name() && self.local.alone_state().is_some() =>
             {
                 self.local.dampened.forget(&node, &name);
                 self.local.set_own_attribute(&name, value);
@@ -163,7 +164,7 @@ impl Node {
 
     pub(crate) fn dampened_tick(&mut self) {
         for request in self.local.dampened.take_due(self.local.facts.ms()) {
-            match request {
+            match request.meant() {
                 Request::Attribute { node, name, value }
                     if node == *self.name() && self.local.alone_state().is_some() =>
                 {

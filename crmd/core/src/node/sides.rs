@@ -2,46 +2,37 @@
 
 use super::Node;
 use crate::{
-    entry::Member,
-    ids::Now,
-    sides::{Memory, Report, Speaker},
+    sides::{Memory, Standing},
+    v2::Command,
 };
 
 impl Node {
-    /// Takes what [`Node::side_memory`] has last returned, in this boot or an earlier one. Call it before any input.
+    /// Takes the memory in the last [`Command::Sides`], in this boot or an earlier one. Call it before any input.
     pub fn recall_sides(&mut self, memory: Memory) {
         self.local.facts.sides.recall(memory);
     }
 
-    /// What the shell keeps across boots. Ask after every input.
-    #[must_use]
-    pub fn side_memory(&self) -> Memory {
-        self.local.facts.sides.memory(&self.local.facts.for_sides())
-    }
-
-    /// What this node says in every greeting, and in its answer to one. Ask after every input.
-    #[must_use]
-    pub fn side_report(&self) -> Report {
-        self.local.facts.sides.report(&self.local.facts.for_sides())
-    }
-
-    /// The nodes with which the shell exchanges reports again and again: those that a takeover has removed, and all members while this
-    /// node gives way. Ask after every input.
-    #[must_use]
-    pub fn sides_to_ask(&self) -> Vec<Member> {
+    pub(super) fn standing(&self) -> Standing {
         let facts = &self.local.facts;
+        let seen = facts.for_sides();
         let removed = facts.state.takeovers.removed().map(|r| &r.member);
         let gives_way = facts.permits().yields_to_other_side();
         let members = facts.state.full_members().values().map(|m| &m.member);
         let members = members.filter(|m| gives_way && m.node != *facts.me());
-        removed.chain(members).cloned().collect()
+        Standing {
+            report: facts.sides.report(&seen),
+            memory: facts.sides.memory(&seen),
+            to_ask: removed.chain(members).cloned().collect(),
+        }
     }
 
-    /// Takes what another node has reported; the default if its program says nothing. Returns whether an
-    /// [`Input::Tick`](crate::input::Input::Tick) must follow.
-    pub fn hear_side(&mut self, now: Now, from: &Speaker, report: Report) -> bool {
-        self.local.facts.now = now;
-        self.local.hear_side(from, report)
+    /// Tells the shell of this node's standing, the first time and whenever it has changed.
+    pub(super) fn tell_standing(&mut self) {
+        let standing = self.standing();
+        if self.standing.as_ref() != Some(&standing) {
+            self.standing = Some(standing.clone());
+            self.local.out.push(Command::Sides(Box::new(standing)));
+        }
     }
 
     /// Says whether this node may give up its membership, to join the other side.

@@ -219,11 +219,6 @@ pub(crate) fn is_routine(name: &str) -> bool {
     .contains(&name)
 }
 
-/// Whether only a coordinator may set this attribute, because it has to judge the request.
-pub(crate) fn needs_consent(name: &str) -> bool {
-    name == DEPARTS
-}
-
 /// Whether an attribute says something about other nodes, or about the log. A remote node is not believed in that.
 pub(crate) fn speaks_for_others(name: &str) -> bool {
     let of_log = [

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The successor of [`Grade`](crate::entry::Grade), which does not tell a node that is off from one that has only lost its
-/// access. The log and the messages hold the grade, because the same may follow from both.
+/// access. Decisions go by the grade, because the same may follow from both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]

@@ -4,7 +4,7 @@
 //! there. It gets nothing else that [counts as secret](cib::secrets::must_hide). Every daemon that sends something to a remote
 //! node asks here; no tool is relied on for that.
 
-use crate::request::Response;
+use crate::v2::Response;
 use cib::{
     Element,
     remote::HIDDEN,
@@ -183,6 +183,11 @@ pub(crate) fn response_for_remote(mut response: Response) -> Response {
             .iter_mut()
             .filter(|(_, name, value)| must_hide(name, value));
         secret.for_each(|(.., value)| HIDDEN.clone_into(value));
+    }
+    if let Response::LeftOff(all) = &mut response {
+        let reasons = all.iter_mut().map(|(_, failure)| &mut failure.reason);
+        let secret = reasons.filter(|reason| must_hide("", reason));
+        secret.for_each(|reason| HIDDEN.clone_into(reason));
     }
     response
 }

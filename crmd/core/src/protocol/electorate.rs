@@ -234,7 +234,7 @@ pub struct Rules {
 }
 
 impl Rules {
-    /// Reads them from a node's answer to [`crate::request::Request::PrivateAttributes`].
+    /// Reads them from a node's answer to [`crate::v2::Request::PrivateAttributes`].
     #[must_use]
     pub fn told_by(node: &str, attributes: &[(NodeName, String, String)]) -> Self {
         let value = |wanted: &str| {

@@ -4,10 +4,10 @@
 //! their members exchange nothing but [`Position`]s until one side has copied the log of the other.
 
 use crate::{
-    command::Takeover,
-    entry::{Entry, Member},
+    entry::Member,
     ids::{Incarnation, Index, NodeName, RaftId, Term},
     message::Proof,
+    v2::{Entry, Takeover},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -161,7 +161,7 @@ pub struct Founding {
 impl Founding {
     /// Returns the takeover that makes the members voters, once the node `own` is in a term of the new generation.
     #[must_use]
-    pub fn into_takeover(self, own: RaftId) -> Takeover {
+    pub fn takeover_by(self, own: RaftId) -> Takeover {
         let ids = self.members.iter().map(|member| member.raft_id);
         Takeover {
             with: ids.filter(|id| *id != own).collect(),

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, net::IpAddr};
 
-/// A change on this host, passed to [`crate::Node::notice`]. None of them fails a resource: monitors run early, and their results decide.
+/// A change on this host, for [`crate::v2::Input::Host`]. None of them fails a resource: monitors run early, and their results decide.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum HostEvent {
@@ -18,8 +18,7 @@ pub enum HostEvent {
         /// Whether that leaves this node any of its links to the other members.
         has_cluster_link: bool,
     },
-    /// Whether the log can still be written, whatever [`crate::input::Input::Storage`] says of its disk. On a full disk it can, for
-    /// as long as the reserved space lasts.
+    /// The released form of [`crate::v2::Input::LogIsWritable`].
     LogIsWritable(bool),
     /// These addresses are gone from their interfaces.
     AddressesRemoved(BTreeSet<IpAddr>),

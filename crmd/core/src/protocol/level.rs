@@ -30,8 +30,10 @@ impl Level {
     /// The delays of the fence devices choose the preferred node of a pair, and a node that a takeover has removed returns with its
     /// copies held.
     pub const FIVE: Self = Self(5);
+    /// Reboots, takeovers and departures have entries and requests of their own, and a fencing's result says what it has proven.
+    pub const SIX: Self = Self(6);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self::FIVE;
+    pub const SUPPORTED: Self = Self::SIX;
 
     /// Its number.
     #[must_use]

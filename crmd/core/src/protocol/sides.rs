@@ -1,7 +1,7 @@
 //! What the two sides of a person's takeover tell each other, and what a node stores about that (safety.md, 21).
 //!
-//! They are no longer members of one cluster, so no message passes between them. A [`Report`] travels in a header of every greeting
-//! and of its answer, also of a refusal. A greeting with an empty `Hello` exchanges only headers, and an older program refuses it.
+//! They are no longer members of one cluster, so no message passes between them. They exchange a [`Report`] by a
+//! [call](crate::v2::calls::ToMember), which also precedes every greeting.
 
 use crate::{
     entry::Member,
@@ -10,10 +10,11 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The header in which a member invites a node that has given way: the address at which it can join, a space, and a token.
+/// The header of an empty greeting that stands for [`Invite`](crate::v2::calls::ToMember::Invite) in release 0.5.0: the address, a
+/// space, and the token.
 pub const INVITATION_HEADER: &str = "systole-invitation";
 
-/// The header in which a member that has given way asks for a token with this digest to be made valid.
+/// The same for [`MakeToken`](crate::v2::calls::ToMember::MakeToken): the digest.
 pub const TOKEN_HEADER: &str = "systole-token-digest";
 
 /// The file in the state directory that holds the [`Memory`], in JSON.
@@ -70,6 +71,19 @@ pub struct Memory {
     pub(crate) heard: Option<Notice>,
     /// It gives way to that one.
     pub(crate) is_heeded: bool,
+}
+
+/// What a shell needs to know about its node's side.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Standing {
+    /// What the node tells others.
+    pub report: Report,
+    /// What the shell keeps across boots, for [`crate::Node::recall_sides`].
+    pub memory: Memory,
+    /// The nodes with which the shell exchanges reports again and again: those that a takeover has removed, and all members while
+    /// this node gives way.
+    pub to_ask: Vec<Member>,
 }
 
 /// Who is at the other end of a connection, according to its certificate.

@@ -1,6 +1,9 @@
 //! A node's view of itself and the cluster, for people and tests.
 
-use crate::ids::{Index, NodeName, Term};
+use crate::{
+    ids::{Index, NodeName, Term},
+    level::Level,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -158,6 +161,13 @@ pub struct Concern {
 }
 
 impl NodeView {
+    /// The cluster's feature level, or the highest that this program knows.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        let known = |number| Level::try_from(number).unwrap_or(Level::SUPPORTED);
+        self.feature_level.map_or(Level::ONE, known)
+    }
+
     /// The fence devices that are no longer fired at a node, because it outlived their success.
     pub fn barred_devices(&self, node: &str) -> impl Iterator<Item = &str> {
         let own = self.concerns.iter().filter(move |c| *c.node == *node);

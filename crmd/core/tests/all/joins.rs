@@ -47,7 +47,7 @@ impl Founder {
             },
         };
         let mut founder = Self {
-            node: Node::new(identity, Settings::default(), NOW),
+            node: Node::create(identity, Settings::default(), NOW),
             index: 0,
             clients: 0,
             now: NOW,

@@ -26,6 +26,7 @@ mod remote_rights;
 mod removed_nodes;
 mod stage;
 mod stories;
+mod successors;
 mod tickets;
 mod unseen;
 mod witness;

@@ -59,6 +59,11 @@ const ELSEWHERE: &[(Setting, &str, &str)] = &[
         "dc_deadtime_is_the_wait_for_a_node_on_every_path",
     ),
     (
+        cluster::HOLD_FEATURE_LEVEL,
+        "crmd/core/tests/all/ordinary_days/upgrades.rs",
+        "a_held_level_rises_only_when_it_is_released",
+    ),
+    (
         cluster::LAST_MAN_STANDING,
         "crmd/core/src/member/quorum.rs",
         "only_the_option_switches_and_only_while_every_member_is_active",

@@ -36,8 +36,7 @@ impl Fencer {
         &self.debts.saved
     }
 
-    /// Returns a node that could not be switched on at the end of a reboot: its line for [`crate::Input::LeftOff`], and the
-    /// reason. The next attempt waits for [`crate::Input::MaySwitchOn`].
+    /// Returns the line and the reason of the next [`Command::PowerOnFailed`], for a shell that uses [`Self::poll_command`].
     pub fn poll_failed_power_on(&mut self) -> Option<(String, String)> {
         let is_busy = |node: &String| self.operations.values().any(|o| o.request.target == *node);
         let target = self.debts.failed.keys().find(|n| !is_busy(n))?.clone();

@@ -3,12 +3,13 @@
 use super::Failure;
 use cib::Element;
 use crmd_core::{
-    request::{RefusalKind, Request, Response},
+    request::{RefusalKind, Response},
     view::NodeView,
 };
 use proto::local::{
     CallRequest, MembersRequest, QueryRequest, StateRequest, local_client::LocalClient,
 };
+use serde::Serialize;
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::{Code, transport::Channel};
@@ -50,13 +51,13 @@ pub(super) enum CallError {
     Answer(String),
 }
 
-/// Sends a request and waits until it has taken effect.
+/// Sends a request, of the released type or its successor, and waits until it has taken effect.
 ///
 /// # Errors
 /// The request failed, or its outcome is unknown.
 pub(super) async fn call(
     config: &Config,
-    request: &Request,
+    request: &impl Serialize,
     limit: Duration,
 ) -> Result<Response, CallError> {
     let body = serde_json::to_vec(request).map_err(|e| CallError::Answer(e.to_string()))?;

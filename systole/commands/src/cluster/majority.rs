@@ -8,6 +8,7 @@ use crmd_core::{
     electorate::{Absence, Electorate, Outcome, Rules},
     level::Level,
     request::{Request, Response},
+    v2,
     view::{MemberView, NodeView},
 };
 use std::time::Duration;
@@ -44,13 +45,9 @@ pub(super) async fn may_depart(config: &Config, limit: Duration) -> Result<(), F
     if members.len() == 1 || members.any(|m| *m.node == *view.node && m.is_remote()) {
         return Ok(());
     }
-    if view.feature_level >= Some(Level::FIVE.number()) {
-        call(
-            config,
-            &Request::departure(view.node.as_str().into()),
-            limit,
-        )
-        .await?;
+    if view.level() >= Level::FIVE {
+        let request = v2::Request::depart(view.node.as_str().into());
+        call(config, &request.written_for(view.level()), limit).await?;
         return Ok(());
     }
     // An older coordinator does not judge, and lets the node exit before it has voted.

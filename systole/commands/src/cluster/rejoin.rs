@@ -12,8 +12,9 @@ use super::{
 };
 use crate::report::Report;
 use clap::Args;
-use crmd_core::sides::{
-    INVITATION_FILE, INVITATION_HEADER, MEMORY_FILE, Memory, Removed, TOKEN_HEADER,
+use crmd_core::{
+    sides::{INVITATION_FILE, INVITATION_HEADER, MEMORY_FILE, Memory, Removed, TOKEN_HEADER},
+    v2::calls::{Answer, ToMember},
 };
 use proto::peer::{Hello, peer_client::PeerClient};
 use rustix::process::{Pid, WaitOptions, waitpid};
@@ -24,10 +25,10 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::time::{sleep, timeout};
-use tonic::Request;
+use tonic::{Request, Status};
 use tracing::{info, warn};
 use transport::{
-    checked,
+    calls, checked,
     config::Config,
     durable, identity,
     join::{Newcomer, Token, join},
@@ -140,13 +141,8 @@ async fn invite(config: &Config, removed: &Removed) -> Result<(), Failure> {
     let connection = connection.map_err(|e| format!("{e}: start '{node}'; {OTHERWISE}"))?;
     let (address, token) = new_token(config).await?;
     record(config, &token, LIMIT).await?;
-    let sent = send(
-        config,
-        &connection,
-        INVITATION_HEADER,
-        &format!("{address} {token}"),
-    )
-    .await;
+    let call = ToMember::invite(address.to_string(), token.to_string());
+    let sent = send(config, &connection, &call).await;
     sent.map_err(|e| format!("'{node}' does not accept the invitation ({e}); {OTHERWISE}").into())
 }
 
@@ -163,7 +159,7 @@ async fn go_over(config: &Config, removed: &[Removed]) -> Result<(), Failure> {
                     .ok_or("this node has no address")?;
                 let own = SocketAddr::new(*own, config.ports.crmd);
                 let connection = connect(config, &config.node.name, own).await?;
-                return send(config, &connection, INVITATION_HEADER, &invitation).await;
+                return send(config, &connection, &invitation).await;
             }
             Err(reason) => reasons.push(format!("{}: {reason}", other.member.node)),
         }
@@ -177,14 +173,14 @@ async fn go_over(config: &Config, removed: &[Removed]) -> Result<(), Failure> {
 }
 
 /// Has a removed node make a token valid in its cluster. Returns the invitation.
-async fn token_of(config: &Config, other: &Removed) -> Result<String, Failure> {
+async fn token_of(config: &Config, other: &Removed) -> Result<ToMember, Failure> {
     let connection = reach(config, other).await?;
     let (_, authorities) = identity::public_part(&config.paths.identity_dir)?;
     let authority = authorities.first().ok_or("this node trusts no CA")?;
     let token = Token::generate(authority, &config.cluster.name).at(&connection.0.peer);
-    send(config, &connection, TOKEN_HEADER, &token.digest()).await?;
+    send(config, &connection, &ToMember::make_token(token.digest())).await?;
     let address = SocketAddr::new(connection.1, other.member.ports.join);
-    Ok(format!("{address} {token}"))
+    Ok(ToMember::invite(address.to_string(), token.to_string()))
 }
 
 /// Connects to the crmd of a removed node, which must still have its key. Also returns the address that has answered.
@@ -217,19 +213,38 @@ async fn connect(
     Ok((connector.connect(&target).await?, address.ip()))
 }
 
-/// Sends a greeting with nothing but this header.
 async fn send(
     config: &Config,
     (connection, _): &(Connection, IpAddr),
-    header: &'static str,
-    value: &str,
+    call: &ToMember,
 ) -> Result<(), Failure> {
-    let mut request = Request::new(Hello::default());
-    request.metadata_mut().insert(header, value.parse()?);
-    let mut client = PeerClient::new(connection.channel.clone());
+    let sending = async {
+        match calls::call::<Answer>(connection.channel.clone(), call).await? {
+            Some(_) => Ok(()),
+            None => send_as_header(connection, call).await,
+        }
+    };
     let limit = Duration::from_millis(config.timing.request_timeout_ms);
-    let answer = timeout(limit, client.greet(request)).await?;
-    answer.map(drop).map_err(|status| status.message().into())
+    let answer = timeout(limit, sending).await?;
+    answer.map_err(|status| status.message().into())
+}
+
+/// Makes a call as release 0.5.0 expects it: in the header of an empty greeting.
+async fn send_as_header(connection: &Connection, call: &ToMember) -> Result<(), Status> {
+    let (header, value) = match call {
+        ToMember::Invite { address, token, .. } => {
+            (INVITATION_HEADER, format!("{address} {token}"))
+        }
+        ToMember::MakeToken { digest, .. } => (TOKEN_HEADER, digest.clone()),
+        _ => return Err(calls::unknown()),
+    };
+    let mut request = Request::new(Hello::default());
+    let value = value
+        .parse()
+        .map_err(|_| Status::invalid_argument("the address is not in ASCII"))?;
+    request.metadata_mut().insert(header, value);
+    let mut client = PeerClient::new(connection.channel.clone());
+    client.greet(request).await.map(drop)
 }
 
 /// Joins with the invitation that crmd has left for the supervisor, if there is one, and ends the daemons of the former membership.

@@ -15,7 +15,11 @@ use std::{
 };
 use supervise::SUPERVISOR;
 use tokio::time::sleep;
-use transport::{config::Config, local, lock, members};
+use transport::{
+    config::Config,
+    format::{self, FormatError},
+    local, lock, members,
+};
 
 /// The pause between two checks.
 const LOOK: Duration = Duration::from_millis(20);
@@ -45,6 +49,7 @@ impl Restart {
             return Ok(());
         };
         has_identity(config)?;
+        reads_format(config)?;
         keeps_watchdog(config).await?;
         let has_new_addresses = addresses::check(config).await?;
         replace_supervisor(config, supervisor).await?;
@@ -86,6 +91,17 @@ fn has_identity(config: &Config) -> Result<(), Failure> {
             format!("nothing was restarted, because the new daemons could not start: {error}")
                 .into()
         })
+}
+
+/// Refuses if a later version has written this node's data. A damaged file is mended by the daemon that runs.
+fn reads_format(config: &Config) -> Result<(), Failure> {
+    match format::check(&config.paths.state_dir) {
+        Err(error @ FormatError::Later { .. }) => Err(format!(
+            "nothing was restarted, because the new daemons could not start: {error}"
+        )
+        .into()),
+        _ => Ok(()),
+    }
 }
 
 /// Refuses if the watchdog is running and the new daemon would not feed it.

@@ -2,7 +2,9 @@
 
 use super::{Failure, call, output::say};
 use crate::{report::Report, version};
+use cib::options::cluster::HOLD_FEATURE_LEVEL;
 use crmd_core::view::NodeView;
+use scheduler::Options;
 use serde_json::{Map, json};
 use std::path::Path;
 use supervise::SUPERVISOR;
@@ -51,7 +53,19 @@ pub(super) async fn run(config: &Config) -> Result<(), Failure> {
     if let Some(line) = feature_level(&view) {
         say(line);
     }
+    if is_level_held(config).await {
+        let name = HOLD_FEATURE_LEVEL.name;
+        say(format_args!(
+            "the option {name} holds that level; to let it rise: crm_attribute --name {name} --delete"
+        ));
+    }
     Ok(())
+}
+
+async fn is_level_held(config: &Config) -> bool {
+    let now_s = client::time::now_s();
+    let document = call::document(config).await;
+    document.is_ok_and(|cib| HOLD_FEATURE_LEVEL.is_on(Options::of(&cib, now_s).values()))
 }
 
 /// Describes the feature level, and who holds it back. Older daemons do not report it.
@@ -103,6 +117,7 @@ pub(super) async fn as_json(path: &Path, report: &mut Report) -> Result<(), Fail
         "quorate": seen.is_some_and(|view| view.quorate),
         "feature_level": seen.and_then(|view| view.feature_level),
         "feature_level_held_back_by": held_back_by.collect::<Vec<_>>(),
+        "feature_level_is_held": seen.is_some() && is_level_held(config).await,
         "members": members.collect::<Vec<_>>(),
     });
     for (name, value) in fields.as_object().into_iter().flatten() {

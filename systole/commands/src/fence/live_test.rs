@@ -13,7 +13,8 @@ use client::{
 };
 use crmd_core::{
     confirmation::Confirmation,
-    request::{Request, Response},
+    request::Request,
+    v2::{self, LeftOff},
     view::MemberView,
 };
 use diagnosis::status;
@@ -22,7 +23,6 @@ use std::{
     thread::sleep,
     time::{Duration, Instant},
 };
-use stonithd_core::FailedPowerOn;
 
 const POLL: Duration = Duration::from_millis(200);
 
@@ -162,11 +162,14 @@ impl LiveTest {
             }
             match failed_power_on(daemon, before) {
                 Some(failure) if !failure.is_retried => {
-                    let text = format!("{failure} To try again: stonith_admin --unfence {node}");
+                    let text = format!(
+                        "{} To try again: stonith_admin --unfence {node}",
+                        failure.describe(node)
+                    );
                     return Err(Failure::new(exit::ERROR, text));
                 }
                 Some(failure) if !has_told => {
-                    print(&format!("{failure}\n"));
+                    print(&format!("{}\n", failure.describe(node)));
                     has_told = true;
                 }
                 _ => {}
@@ -182,14 +185,12 @@ impl LiveTest {
 }
 
 /// What a fencing daemon reports if it cannot switch the node on again after this life.
-fn failed_power_on(daemon: &mut Daemon, fenced: &MemberView) -> Option<FailedPowerOn> {
-    let Ok(Response::PrivateAttributes(all)) = daemon.call(&Request::PrivateAttributes, None)
-    else {
-        return None;
-    };
-    all.iter()
-        .filter_map(|(_, name, value)| FailedPowerOn::read(name, value))
-        .find(|failure| *failure.node == *fenced.node && failure.life == fenced.life)
+fn failed_power_on(daemon: &mut Daemon, fenced: &MemberView) -> Option<LeftOff> {
+    let level = daemon.state().ok()?.level();
+    let answer = daemon.request(&v2::Request::LeftOff.written_for(level), None);
+    let mut reports = answer.ok()?.into_left_off().into_iter();
+    let found = reports.find(|(node, it)| *node == fenced.node && it.life_number == fenced.life);
+    found.map(|(_, failure)| failure)
 }
 
 /// Describes how it is known that the node was fenced.

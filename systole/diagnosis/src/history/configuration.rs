@@ -3,8 +3,8 @@
 use crate::view::in_service::ended_s;
 use client::daemon::Daemon;
 use crmd_core::{
-    record::{History, Record, RecordKind},
-    request::{Request, Response},
+    record::{Record, RecordKind},
+    v2::{History, Request, Response},
 };
 use recorder::ledger::says_deleted;
 use scheduler::view::{ResourceIndex, View};
@@ -67,7 +67,7 @@ fn deletes(record: &Record, names: &[&str]) -> bool {
 
 /// Returns who did what; `None` if the access control lists do not let this user know.
 pub(crate) fn of_cluster(daemon: &mut Daemon) -> Option<History> {
-    match daemon.call(&Request::History, None) {
+    match daemon.request(&Request::History, None) {
         Ok(Response::History(history)) => Some(history),
         _ => None,
     }

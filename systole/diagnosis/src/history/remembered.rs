@@ -5,10 +5,9 @@ use super::configuration;
 use crate::view::{self, in_service::ended_s};
 use client::daemon::Daemon;
 use crmd_core::{
-    entry::FenceRecord,
     pause::{PauseEvent, PauseEventKind},
     record::{Record, RecordKind},
-    request::{Request, Response},
+    v2::{FenceRecord, Request, Response},
 };
 use recorder::{
     Occurrence, What,
@@ -22,11 +21,11 @@ pub(super) fn by_cluster(daemon: &mut Daemon, may_know: bool) -> Vec<Occurrence>
     let mut history = history.flatten().unwrap_or_default();
     if history.fencing.is_empty()
         && let Ok(Response::FenceHistory(fencing)) =
-            daemon.call(&Request::FenceHistory { target: None }, None)
+            daemon.request(&Request::fence_history(None), None)
     {
         history.fencing = fencing;
     }
-    let pauses = match daemon.call(&Request::FencingPauses, None) {
+    let pauses = match daemon.request(&Request::FencingPauses, None) {
         Ok(Response::FencingPauses(pauses)) => pauses,
         _ => Vec::new(),
     };
@@ -64,7 +63,9 @@ fn fenced(record: FenceRecord) -> Option<Occurrence> {
         device: record.device,
         result: record.result?,
     };
-    Some(event(record.at_s, "", What::Fenced(fenced)))
+    let mut event = event(record.at_s, "", What::Fenced(fenced));
+    event.details.confirmation = record.proven;
+    Some(event)
 }
 
 fn paused(pause: PauseEvent) -> Occurrence {

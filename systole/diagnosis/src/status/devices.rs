@@ -1,9 +1,10 @@
 //! Finds fence devices that do not work. Those without a monitor are checked, all at once, through the fencing daemon of this node.
 
 use super::{Problem, fencing::Fencing, problem};
+use crate::private_attributes;
 use cib::{Element, marks::UNFENCEABLE};
 use client::{nodes, source::Source};
-use crmd_core::view::NodeView;
+use crmd_core::{ids::NodeName, v2, view::NodeView};
 use proto::fencing::{
     CheckRequest, DevicesRequest, Lookout, MonitorRequest, fencing_client::FencingClient,
 };
@@ -12,7 +13,7 @@ use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
 };
-use stonithd_core::FailedPowerOn;
+
 use tokio::{runtime::Builder, task::JoinSet, time::timeout_at};
 use tonic::{Code, transport::Channel};
 use transport::config::Config;
@@ -97,21 +98,22 @@ pub(super) fn silence(nodes: &[&str]) -> Option<Problem> {
 
 /// The nodes that are still off because a fencing daemon, on any node, has failed to switch them on again.
 pub(super) fn left_off(source: &mut Source, live: &NodeView) -> Vec<Problem> {
-    let attributes = crate::private_attributes::ask(source).unwrap_or_default();
-    let reports = attributes
-        .iter()
-        .filter_map(|(_, name, value)| FailedPowerOn::read(name, value));
-    let is_current = |report: &FailedPowerOn| {
+    let request = v2::Request::LeftOff.written_for(live.level());
+    let daemon = source.live().ok();
+    let answer = daemon.and_then(|daemon| {
+        daemon
+            .request(&request, Some(private_attributes::LIMIT))
+            .ok()
+    });
+    let reports = answer.into_iter().flat_map(v2::Response::into_left_off);
+    let is_current = |(node, failure): &(NodeName, v2::LeftOff)| {
         let mut members = live.members.iter();
-        members.any(|m| *m.node == *report.node && m.life == report.life && !m.is_here())
+        members.any(|m| m.node == *node && m.life == failure.life_number && !m.is_here())
     };
-    let problems = reports.filter(is_current).map(|report| {
+    let problems = reports.filter(is_current).map(|(node, failure)| {
         problem(
-            report.to_string(),
-            format!(
-                "check the device (systole fence check); to switch it on now: stonith_admin --unfence {}",
-                report.node
-            ),
+            failure.describe(&node),
+            format!("check the device (systole fence check); to switch it on now: stonith_admin --unfence {node}"),
         )
     });
     problems.collect()

@@ -20,8 +20,7 @@ use client::{
 use crmd_core::{
     confirmation::Confirmation,
     entry::Grade,
-    request::{Request, Response},
-    state::FenceRecord,
+    v2::{FenceRecord, Request, Response},
     view::{FenceLoop, NodeView, PauseView, WIRING},
 };
 use scheduler::view::{Node, NodeIndex, NodeKind, ResourceIndex, View};
@@ -142,9 +141,9 @@ impl Fencing {
             self.watchdogs = watchdogs::relied_on(live);
             self.left_off = devices::left_off(source, live);
         }
-        let request = Request::FenceHistory { target: None };
+        let request = Request::fence_history(None);
         let live = source.live().ok();
-        let answer = live.and_then(|daemon| daemon.call(&request, Some(ANSWER_LIMIT)).ok());
+        let answer = live.and_then(|daemon| daemon.request(&request, Some(ANSWER_LIMIT)).ok());
         if let Some(Response::FenceHistory(records)) = answer {
             // A node that rebooted by itself was not fenced.
             let mut shots = records.iter().filter(|r| {
@@ -426,9 +425,9 @@ impl Shot {
             .as_ref()
             .and_then(|result| result.as_ref().ok());
         let action = Action::of(&record.action);
-        let how = grade
-            .zip(cib)
-            .map(|(grade, cib)| Confirmation::of(*grade, action, &record.device, cib));
+        let judge =
+            |(grade, cib): (&Grade, _)| Confirmation::of(*grade, action, &record.device, cib);
+        let how = record.proven.or_else(|| grade.zip(cib).map(judge));
         let reason = match &record.result {
             Some(Err(reason)) => reason.clone(),
             _ => String::new(),
@@ -733,7 +732,7 @@ mod tests {
 
     #[test]
     fn a_persons_word_is_not_called_a_successful_reboot() {
-        let record = FenceRecord {
+        let record = FenceRecord::from(crmd_core::entry::FenceRecord {
             intent: "1".to_owned(),
             target: "beta".into(),
             action: "reboot".to_owned(),
@@ -742,7 +741,7 @@ mod tests {
             device: String::new(),
             by: None,
             at_s: 0,
-        };
+        });
         let fencing = Fencing {
             last: Some(Shot::of(&record, Some(&Element::new("cib")))),
             ..Fencing::default()

@@ -3,7 +3,7 @@
 use crate::crm_mon::asked_by;
 use cib::{Element, fencing::Action};
 use client::output::{Output, list, text_element};
-use crmd_core::{confirmation::Confirmation, entry::Grade, state::FenceRecord};
+use crmd_core::{confirmation::Confirmation, entry::Grade, v2::FenceRecord};
 use jiff::{Timestamp, tz::TimeZone};
 use proto::fencing::{Device, FenceReply, HistoryEntry};
 use std::{collections::BTreeMap, fmt::Write};
@@ -59,8 +59,8 @@ pub(super) struct Event {
     /// `pending`, `success`, `failed`.
     state: &'static str,
     grade: String,
-    /// What is shown instead of the grade, if the devices only guard access.
-    access: Option<Confirmation>,
+    /// What a success has shown, if that is known.
+    proven: Option<Confirmation>,
     reason: String,
     device: String,
     delegate: String,
@@ -80,7 +80,7 @@ impl From<FenceRecord> for Event {
             target: record.target.to_string(),
             state,
             grade,
-            access: None,
+            proven: record.proven,
             reason,
             device: record.device,
             delegate: record.by.map(|n| n.to_string()).unwrap_or_default(),
@@ -101,7 +101,7 @@ impl From<HistoryEntry> for Event {
                 _ => "failed",
             },
             grade: entry.grade,
-            access: None,
+            proven: None,
             reason: entry.reason,
             device: entry.device,
             delegate: entry.by_node,
@@ -126,9 +126,15 @@ fn shown_grade(grade: &str, access: Option<Confirmation>) -> String {
 }
 
 impl Event {
-    /// Finds out whether its devices only guard access.
+    /// Judges by this configuration what it has shown, if the daemon is of a release that does not say.
     pub(super) fn look_up_devices(&mut self, cib: &Element) {
-        self.access = of_access(&self.grade, &self.action, &self.device, cib);
+        let judge = || of_access(&self.grade, &self.action, &self.device, cib);
+        self.proven = self.proven.or_else(judge);
+    }
+
+    /// What is shown instead of the grade, if the devices only guarded access.
+    fn access(&self) -> Option<Confirmation> {
+        self.proven.filter(|how| how.is_of_access())
     }
 
     /// Whether this action succeeded.
@@ -375,7 +381,7 @@ fn event_line(e: &Event) -> String {
     };
     let (head, key) = match e.state {
         "success" => (
-            format!("successful ({})", shown_grade(&e.grade, e.access)),
+            format!("successful ({})", shown_grade(&e.grade, e.access())),
             "completed",
         ),
         "pending" => ("pending".to_owned(), "started"),
@@ -401,7 +407,7 @@ fn event_element(e: &Event) -> Element {
         (_, "") => e.grade.clone(),
         (_, device) => format!("{} with {device}", e.grade),
     };
-    let details = match e.access {
+    let details = match e.access() {
         Some(how) => format!("{details}: {how}"),
         None => details,
     };
@@ -459,7 +465,7 @@ mod tests {
 
     #[test]
     fn who_boots_by_itself_was_not_fenced() {
-        let record = |grade| FenceRecord {
+        let record = |grade| crmd_core::entry::FenceRecord {
             intent: "i".to_owned(),
             target: "n2".into(),
             action: "confirm".to_owned(),
@@ -469,7 +475,7 @@ mod tests {
             by: None,
             at_s: 0,
         };
-        let line = |grade| event_line(&Event::from(record(grade)));
+        let line = |grade| event_line(&Event::from(FenceRecord::from(record(grade))));
         assert!(line(Grade::NewLife).starts_with("n2 was not fenced: it rebooted by itself"));
         assert!(line(Grade::Human).starts_with("confirm of n2 successful"));
     }

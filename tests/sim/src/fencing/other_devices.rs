@@ -9,7 +9,8 @@ use crate::{
 };
 use crmd_core::{
     entry::{Grade, SbdDaemon},
-    input::{FenceOutcome, Input},
+    input::FenceOutcome,
+    v2::Input,
 };
 
 const MESSAGE_WAIT_MS: u64 = 4_000;
@@ -124,10 +125,7 @@ impl World<'_> {
             by: self.hosts[shot.by].name.clone(),
             tried: String::new(),
         };
-        let input = Input::FenceDone {
-            intent: shot.order.intent.clone(),
-            outcome,
-        };
+        let input = Input::fence_done(shot.order.intent.clone(), outcome);
         self.after(
             after_ms,
             Event::ForDaemon {

@@ -5,9 +5,9 @@ use super::{
     store::{Config, Payload},
 };
 use crmd_core::{
-    command::Takeover,
     generation::{self, Founding},
     ids::{Index, RaftId, Term},
+    v2::Takeover,
 };
 use std::sync::Arc;
 
@@ -60,7 +60,7 @@ impl Raft {
     pub(crate) fn found(&mut self, now_ms: u64, founding: Founding) {
         if founding.log_end == self.store.last() {
             let above = generation::first_term(founding.generation).max(self.store.term);
-            self.ask_side(now_ms, founding.into_takeover(self.me), above);
+            self.ask_side(now_ms, founding.takeover_by(self.me), above);
         }
     }
 

@@ -15,9 +15,9 @@ pub(crate) use store::{Config, Payload, Record, Snapshot, Store};
 
 use crate::rng::Rng;
 use crmd_core::{
-    command::{ProposalId, Takeover},
-    entry::Entry,
+    command::ProposalId,
     ids::{Index, RaftId, Term},
+    v2::{Entry, Takeover},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},

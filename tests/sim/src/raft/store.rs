@@ -1,9 +1,9 @@
 //! Raft's data on disk: term, vote, entries, and the snapshot that replaces the oldest of them.
 
 use crmd_core::{
-    entry::Entry,
     ids::{Index, RaftId, Term},
     state::Replicated,
+    v2::Entry,
 };
 use std::{collections::BTreeSet, ops::RangeInclusive, sync::Arc};
 
@@ -112,7 +112,7 @@ impl Store {
         let mut state = Replicated::restore(&self.snapshot.data).unwrap_or_default();
         for index in state.applied + 1..=self.last().1 {
             if let Some(Payload::Fact(entry)) = self.get(index).map(|r| &r.payload) {
-                state.apply(index, entry);
+                state.apply_entry(index, entry);
             }
         }
         state

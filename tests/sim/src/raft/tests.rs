@@ -4,8 +4,8 @@
 use super::{Config, Output, Payload, Raft, Store, Wire};
 use crate::rng::Rng;
 use crmd_core::{
-    entry::Entry,
     ids::{Index, RaftId},
+    v2::Entry,
 };
 use std::collections::BTreeMap;
 
@@ -126,7 +126,7 @@ impl Cluster {
 
 fn named(id: u64) -> Entry {
     let node = id.to_string().as_str().into();
-    Entry::MemberRemoved { node }
+    Entry::member_removed(node)
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::{
     host::{Power, Standing},
     world::World,
 };
-use crmd_core::{command::AgentAction, request::Response};
+use crmd_core::{command::AgentAction, v2::Response};
 
 /// The pause between two invitations.
 const INVITES_AGAIN_MS: u64 = 1_000;
@@ -56,7 +56,9 @@ impl World<'_> {
         let (key, [_, join]) = self.numbered_join(to, number);
         match answer {
             _ if self.hosts[to].standing != Standing::Uninvited => {}
-            Response::Joined { member, members } => {
+            Response::Joined {
+                member, members, ..
+            } => {
                 self.take_identity(to, member.clone(), key);
                 self.hosts[to].note_members(members);
                 self.start_soon(to, 500);

@@ -6,8 +6,8 @@ use crate::{
     world::World,
 };
 use crmd_core::{
-    command::Command,
-    entry::{Entry, Grade, Member},
+    entry::{Grade, Member},
+    v2::{Command, Entry},
 };
 
 impl Host {
@@ -74,14 +74,15 @@ impl World<'_> {
             | Command::TakeOver(_)
             | Command::FoundGeneration(_)
             | Command::AdoptLog { .. }
-            | Command::Fence(_)
-            | Command::FenceWithout { .. }
+            | Command::Fence { .. }
             | Command::AskPower { .. }
                 if self.hosts[node].is_remote() =>
             {
                 self.oversteps(node, format!("commands {command:?}"));
             }
-            Command::ChangeVoters { voters, learners } => {
+            Command::ChangeVoters {
+                voters, learners, ..
+            } => {
                 let mut remotes = self.remotes();
                 let is_in_raft = |id| voters.contains(&id) || learners.contains(&id);
                 if let Some(remote) = remotes.find(|n| is_in_raft(self.hosts[*n].member.raft_id)) {

@@ -17,7 +17,7 @@ use crate::{
     wanted::{Keeping, Kind, Resource},
     world::{Schedule, World},
 };
-use crmd_core::request::Request;
+use crmd_core::v2::Request;
 
 /// The ordinary service.
 const SERVICE: &str = "web";

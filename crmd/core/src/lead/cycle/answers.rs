@@ -5,8 +5,9 @@ use crate::{
     command::Severity,
     ids::{NodeName, Term},
     lead::Lead,
-    message::{Message, NodeStatus, PeerIdentity},
+    message::{NodeStatus, PeerIdentity},
     status::StatusUpdate,
+    v2::Message,
 };
 
 impl Lead<'_> {

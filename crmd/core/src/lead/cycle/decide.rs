@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     broken::{self, Breakage, Omission},
-    command::{Command, Progress, RunId, Series, Severity},
+    command::{Progress, RunId, Series, Severity},
     document::{self, Standing},
     history,
     ids::NodeName,
@@ -18,6 +18,7 @@ use crate::{
     member::cycle::remotes,
     membership::Event,
     transition::Load,
+    v2::Command,
 };
 use cib::{Element, options::cluster};
 use scheduler::{Decision, graph::Action};

@@ -9,9 +9,10 @@ use crate::{
     ids::{NodeName, Stamp, Term},
     journal::JournalRecord,
     lead::Lead,
-    message::{Message, OrderKind},
+    message::OrderKind,
     request::PRIVATE,
     transition::{agent_action, fail_offset},
+    v2::Message,
 };
 use cib::Element;
 use cib::fencing::Action as Fence;

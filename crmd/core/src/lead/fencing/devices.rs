@@ -1,6 +1,6 @@
 //! Commits what this node has learnt about the fence devices, so that every later coordinator knows it, too.
 
-use crate::{entry::Entry, lead::Lead, level::Level};
+use crate::{lead::Lead, level::Level, v2::Entry};
 use cib::fencing::Kind;
 
 impl Lead<'_> {

@@ -9,7 +9,8 @@ mod watchdog;
 use crate::{
     cause::{self, Cause},
     command::{FenceOrder, Severity},
-    entry::{self, Entry, Grade},
+    confirmation::Confirmation,
+    entry::{self, Grade},
     ids::{NodeName, Term},
     input::FenceOutcome,
     invariant::{Checked, ensure},
@@ -24,11 +25,12 @@ use crate::{
             lifecycle::Phase,
             own_orders::LAST_NODE,
             policy::Policy,
-            reboots, wiring,
+            wiring,
         },
         peers::{clocks::Clocks, roster::Roster},
     },
     state::Intent,
+    v2::Entry,
 };
 use cib::fencing::{Action, Kind};
 use std::collections::BTreeMap;
@@ -150,12 +152,12 @@ impl Fencing {
         }
     }
 
-    fn intent_entry(&self, intent: String, action: Action, now_s: i64) -> Entry {
+    fn intent_entry(&self, intent: String, now_s: i64) -> Entry {
         Entry::FenceIntent {
             intent,
             target: self.target.clone(),
             life_number: self.life_number,
-            action: action.to_string(),
+            action: self.action.to_string(),
             deadline_s: now_s + i64::try_from(self.timeout_ms / 1_000 + 1).unwrap_or(60),
             origin: self.origin.clone(),
         }
@@ -417,7 +419,7 @@ impl Operations {
         let text = entry::intent_line(&f.target, f.action, &f.origin);
         let text = format!("{text} (life {}, intent {intent})", f.life_number);
         cx.out.log(Severity::Warning, text);
-        let entry = f.intent_entry(intent.to_owned(), f.action, cx.wall_s);
+        let entry = f.intent_entry(intent.to_owned(), cx.wall_s);
         let proposal = cx.out.propose(entry);
         cx.proposals
             .remember(proposal, Purpose::Intent(intent.to_owned()));
@@ -667,11 +669,21 @@ impl Operations {
                 device: device.clone(),
                 by: by.clone(),
                 at_s,
+                proven: result
+                    .as_ref()
+                    .ok()
+                    .map(|grade| Confirmation::by(*grade, f.action, device, cx.proofs.devices)),
+                is_takeover: false,
             },
         };
         if is_left_off {
-            let power_on = f.intent_entry(reboots::order_for(intent), Action::On, at_s);
-            cx.out.propose(power_on);
+            cx.out.propose(Entry::RebootOpened {
+                intent: intent.to_owned(),
+                target: f.target.clone(),
+                life_number: f.life_number,
+                origin: f.origin.clone(),
+                at_s,
+            });
         }
         let proposal = cx.out.propose(entry);
         cx.proposals

@@ -2,12 +2,16 @@
 
 use crate::{
     command::Severity,
-    entry::Entry,
     ids::NodeName,
-    lead::{Lead, cycle::planner::Planner, log::proposals::Purpose, log::work::Origin},
+    lead::{
+        Lead,
+        cycle::planner::Planner,
+        log::{proposals::Purpose, work::Origin},
+    },
     member::{Facts, Outbox},
     pause::{Held, Pause, PauseChange, Remaining},
-    request::{RefusalKind, Response, refused},
+    request::{RefusalKind, refused},
+    v2::{Entry, Response},
 };
 use cib::fencing::Action;
 use std::collections::BTreeSet;

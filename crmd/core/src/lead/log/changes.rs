@@ -6,7 +6,6 @@
 use crate::{
     broken::{self, Breakage},
     command::Severity,
-    entry::Entry,
     evaluate,
     ids::{NodeName, RequestId},
     lead::{
@@ -18,8 +17,9 @@ use crate::{
         peers::remote_rights,
     },
     record::{self, Record, RecordKind},
-    request::{CibChange, Refusal, RefusalKind, Response, User},
+    request::{CibChange, Refusal, RefusalKind, User},
     state::MemberState,
+    v2::{Entry, Response},
 };
 use cib::{
     Element,

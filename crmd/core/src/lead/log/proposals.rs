@@ -4,7 +4,7 @@ use crate::{
     command::ProposalId,
     ids::{NodeName, RaftId},
     lead::Origin,
-    request::Response,
+    v2::Response,
 };
 use std::collections::BTreeMap;
 

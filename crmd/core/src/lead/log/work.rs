@@ -2,19 +2,26 @@
 //! request has taken effect.
 
 use crate::{
-    attributes, cause,
+    attributes::Attribute,
+    cause,
     command::{ProposalId, Severity},
+    confirmation::Confirmation,
     electorate::Majority,
-    entry::{Entry, Grade, Keys, Member},
+    entry::{Grade, Keys, Member},
     ids::{NodeName, RaftId, RequestId},
     input::ProposeError,
-    lead::{Lead, fencing::pauses::PauseRequest, log::changes::Changes, log::proposals::Purpose},
+    lead::{
+        Lead,
+        fencing::pauses::PauseRequest,
+        log::{changes::Changes, proposals::Purpose},
+    },
     level::Level,
     member::cycle::unseen::BY_OPERATOR,
-    message::{Message, OrderKind},
+    message::OrderKind,
     recent::Recent,
     record::Record,
-    request::{RefusalKind, Request, Response, refused},
+    request::{RefusalKind, refused},
+    v2::{Entry, Message, Request, Response},
 };
 use cib::remote::{IDS_ABOVE, TOKEN_MARK};
 use std::collections::{BTreeMap, BTreeSet};
@@ -177,7 +184,12 @@ impl Lead<'_> {
             Request::Cib(change) => self.change_for(origin, change, None),
             Request::CibFor(change, user) => self.change_for(origin, change, Some(user)),
             Request::Attribute { node, name, value } => {
-                self.set_attribute(origin, &node, name, value)
+                self.set_attribute(origin, &node, name, value, Effect::SetsAttribute);
+            }
+            Request::Depart { node } => {
+                let (name, value) = Attribute::Departs(true).encode();
+                let effect = Effect::GrantsDeparture(node.clone());
+                self.set_attribute(origin, &node, name.to_owned(), value, effect);
             }
             Request::Cleanup {
                 resource,
@@ -281,6 +293,8 @@ impl Lead<'_> {
             | Request::FenceHistory { .. }
             | Request::FencingPauses
             | Request::History
+            | Request::LeftOff
+            | Request::ReportLeftOff { .. }
             | Request::Tokens
             | Request::PrivateAttributes
             | Request::Leave
@@ -360,6 +374,7 @@ impl Lead<'_> {
         node: &NodeName,
         name: String,
         value: Option<String>,
+        effect: Effect,
     ) {
         if !self.local.facts.state.members.contains_key(node) {
             self.reply(
@@ -392,11 +407,9 @@ impl Lead<'_> {
             );
             return;
         }
-        let effect = match attributes::needs_consent(&name) && value.is_some() {
-            true if !self.may_depart(&origin, node) => return,
-            true => Effect::GrantsDeparture(node.clone()),
-            false => Effect::SetsAttribute,
-        };
+        if matches!(effect, Effect::GrantsDeparture(_)) && !self.may_depart(&origin, node) {
+            return;
+        }
         let work = self.piece(origin, 1, effect);
         self.order(
             node,
@@ -639,6 +652,8 @@ impl Lead<'_> {
             device: who.to_owned(),
             by: None,
             at_s: self.local.facts.now.wall_s,
+            proven: Some(Confirmation::Human),
+            is_takeover: false,
         };
         self.propose_for(origin, entry);
     }
@@ -905,8 +920,11 @@ impl Lead<'_> {
         let state = &self.local.facts.state;
         let taken_over = state.takeovers.get(&node).map(|r| r.member.raft_id);
         if let Some(id) = taken_over.filter(|_| state.level() >= Level::FIVE) {
-            // A takeover has removed it, and now it is forgotten.
-            let proposal = self.propose(Entry::MemberRemoved { node });
+            // The takeover's own removal is missing if its leader was lost in between.
+            let proposal = self.propose(match state.members.contains_key(&node) {
+                true => Entry::MemberRemoved { node },
+                false => Entry::TakeoverForgotten { node },
+            });
             return self.remember(proposal, Purpose::Removal(origin, id));
         }
         let Some(member) = self.local.facts.state.members.get(&node) else {

@@ -1,6 +1,6 @@
 //! Records the addresses that members have given themselves (safety.md, 32).
 
-use crate::{command::Severity, entry::Entry, lead::Lead};
+use crate::{command::Severity, lead::Lead, v2::Entry};
 
 impl Lead<'_> {
     /// Proposes what the running daemon of a member says about itself, if the log says otherwise.

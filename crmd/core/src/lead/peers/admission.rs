@@ -5,7 +5,8 @@
 use crate::{
     broken::{self, Breakage},
     command::Severity,
-    entry::{Entry, Grade},
+    confirmation::Confirmation,
+    entry::Grade,
     evaluate, history,
     ids::{Life, NodeName, RequestId},
     lead::{
@@ -22,6 +23,7 @@ use crate::{
     request::CibChange,
     state::MemberState,
     status::HeldStatus,
+    v2::Entry,
 };
 use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};
@@ -401,6 +403,8 @@ impl Lead<'_> {
             device: String::new(),
             by: None,
             at_s: self.local.facts.now.wall_s,
+            proven: Some(Confirmation::NewLife),
+            is_takeover: false,
         });
     }
 

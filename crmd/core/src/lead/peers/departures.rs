@@ -1,6 +1,6 @@
 //! Judges whether a running member may leave for good (safety.md, 14). A *departure* has these steps:
 //!
-//! 1. The node asks with [`crate::request::Request::departure`]. The coordinator agrees by setting an attribute there, which every
+//! 1. The node asks with [`crate::v2::Request::Depart`]. The coordinator agrees by setting an attribute there, which every
 //!    later coordinator sees.
 //! 2. The node leaves like any other, but its daemon stays until it has voted for the voters without it.
 //! 3. It is removed like any member that has stopped.

@@ -2,14 +2,16 @@
 //!
 //! Must never propose a level while a member, or a node that is just becoming one, may be unable to decode the entry.
 
-use crate::{command::Severity, entry::Entry, lead::Lead, level::Level};
+use crate::{command::Severity, lead::Lead, level::Level, v2::Entry};
+use cib::options::cluster::HOLD_FEATURE_LEVEL;
 
 impl Lead<'_> {
-    /// Proposes the highest level that all members support, if that is more than the cluster uses. The founder of a
-    /// cluster calls this before it adds itself, so a new cluster has its level from the start.
+    /// Proposes the highest level that all members support, if that is more than the cluster uses and nobody holds it. The founder
+    /// of a cluster calls this before it adds itself, so a new cluster has its level from the start.
     pub(in crate::lead) fn raise_level(&mut self) {
         let (used, own) = (self.local.facts.state.level(), self.local.facts.supports);
-        if used >= own || self.c.work.has_newcomers() {
+        let is_held = || HOLD_FEATURE_LEVEL.is_on(self.local.facts.options.values());
+        if used >= own || self.c.work.has_newcomers() || is_held() {
             return;
         }
         let lowest = |lowest: u32, node| Some(lowest.min(self.local.facts.supported_by(node)?));

@@ -6,12 +6,12 @@
 use crate::{
     command::{ProposalId, Severity},
     electorate::Majority,
-    entry::Entry,
     history,
     ids::{NodeName, RaftId},
     lead::{Lead, log::proposals::Purpose, peers::voters},
     member::cycle::renamed,
     recovery_without_fencing::without_instance,
+    v2::Entry,
 };
 use cib::Element;
 

@@ -12,8 +12,9 @@ use crate::{
         cycle::remotes::{is_connected, is_unseen},
         reports::concerns::{Finding, SLOW_MS, finding},
     },
-    message::{Beat, Message},
+    message::Beat,
     state::RESOURCE_NAMES,
+    v2::Message,
 };
 use disclosed::Disclosed;
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,7 +3,6 @@
 //! Must never propose a step before every member that may run something has applied the one before.
 
 use crate::{
-    entry::Entry,
     ids::NodeName,
     lead::Lead,
     level::Level,
@@ -12,6 +11,7 @@ use crate::{
         reports::concerns::{Finding, LASTING_MS, finding},
     },
     tolerance::Tolerance,
+    v2::Entry,
 };
 use cib::options::cluster::STALL_TOLERANCE;
 

@@ -3,13 +3,14 @@
 mod rooms;
 
 use crate::{
-    command::{Command, Severity},
+    command::Severity,
     electorate::Majority,
     ids::{NodeName, RaftId},
     invariant::{Checked, ensure},
     lead::RETRY_MS,
     member::{Facts, Outbox, fencing::power::Power},
     membership::HEARD_BEATS,
+    v2::Command,
 };
 use cib::fencing::Action;
 use rooms::Room;

@@ -19,15 +19,16 @@ mod started;
 use crate::{
     agents::{AgentName, Declarations, Declared},
     broken::{self, Breakage},
-    command::{AgentAction, Command, ExecId, Severity},
+    command::{AgentAction, ExecId, Severity},
     history::{self, Execution},
     ids::{Incarnation, Life, NodeName, Now, Term},
     input::{AgentOutcome, ExecStatus},
     invariant::{Checked, ensure},
     journal::JournalRecord,
-    message::{Message, Order, OrderKind},
+    message::{Order, OrderKind},
     status::Own,
     transition::{UNCOUNTED, is_counted},
+    v2::{Command, Message},
 };
 use arrivals::Arrivals;
 use cib::Element;

@@ -4,11 +4,8 @@
 
 use super::{history, transition::Transition};
 use crate::{
-    command::AgentAction,
-    entry::{Entry, Grade},
-    ids::NodeName,
-    journal::JournalRecord,
-    member::Local,
+    command::AgentAction, entry::Grade, ids::NodeName, journal::JournalRecord, member::Local,
+    v2::Entry,
 };
 use cib::{
     Element,

@@ -5,10 +5,11 @@
 //! Changes of the configuration and of the quorum never wait.
 
 use crate::{
-    command::{Command, Progress},
+    command::Progress,
     document::Standing,
     ids::NodeName,
     member::{Facts, Outbox},
+    v2::Command,
 };
 
 /// Changes wait one millisecond for so many histories.

@@ -8,11 +8,12 @@ mod histories;
 
 use crate::{
     attributes::{Attribute, Published},
-    command::{AgentAction, Command},
+    command::AgentAction,
     history,
     ids::{Incarnation, Life, NodeName, RaftId, Stamp},
     journal::JournalRecord,
-    message::{Message, NodeStatus, PeerIdentity},
+    message::{NodeStatus, PeerIdentity},
+    v2::{Command, Message},
 };
 use cib::Element;
 use histories::Histories;

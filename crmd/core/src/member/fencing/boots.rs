@@ -5,9 +5,10 @@
 
 use super::{evidence::Proofs, history::FenceHistory};
 use crate::{
-    entry::{Entry, Grade},
+    entry::Grade,
     ids::{NodeName, RaftId},
     member::peers::roster::Roster,
+    v2::Entry,
 };
 use std::collections::BTreeMap;
 

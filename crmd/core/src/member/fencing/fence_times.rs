@@ -7,10 +7,11 @@
 use super::devices::Devices;
 use crate::{
     cause::Cause,
-    entry::{Entry, FenceTime, Grade},
+    entry::{FenceTime, Grade},
     ids::NodeName,
     member::peers::roster::Roster,
     message::Beat,
+    v2::Entry,
 };
 use cib::{Element, fencing::Action};
 use serde::{Deserialize, Serialize};

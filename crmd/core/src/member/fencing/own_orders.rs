@@ -7,7 +7,8 @@ use crate::{
     ids::{NodeName, Term},
     input::{ClientId, FenceOutcome},
     member::{Outbox, peers::roster::Roster},
-    request::{RefusalKind, Response, refused},
+    request::{RefusalKind, refused},
+    v2::Response,
 };
 use cib::fencing::{Action, Purpose};
 use std::collections::BTreeMap;

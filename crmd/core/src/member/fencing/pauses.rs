@@ -5,11 +5,11 @@
 
 use crate::{
     broken::{self, Breakage},
-    entry::Entry,
     ids::{NodeName, Term},
     invariant::{Checked, ensure},
     member::peers::roster::Roster,
     pause::{Held, Pause, PauseChange, PauseEvent, PauseEventKind},
+    v2::Entry,
     view::PauseView,
 };
 use cib::fencing::Action;

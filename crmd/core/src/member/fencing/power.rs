@@ -8,12 +8,13 @@
 use super::{evidence::Proofs, pauses::ActivePauses, policy::Policy, sbd::Sbd};
 use crate::{
     broken::{self, Breakage},
-    command::{Command, Severity},
+    command::Severity,
     ids::{NodeName, RaftId},
     input::DeviceSays,
     invariant::{Checked, ensure},
     member::{Outbox, peers::roster::Roster},
     membership::{HEARD_BEATS, Peer, Reach},
+    v2::Command,
 };
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -7,11 +7,12 @@
 
 use super::{history::FenceHistory, own_orders::AGAIN_MS};
 use crate::{
-    entry::{Entry, FenceRecord, Grade},
+    entry::{FenceRecord, Grade},
     ids::NodeName,
     input::{DeviceSays, FenceOutcome},
     member::peers::roster::Roster,
     state::Intent,
+    v2::Entry,
 };
 use cib::fencing::{Action, Purpose};
 use serde::{Deserialize, Serialize};
@@ -34,11 +35,6 @@ struct OpenReboot {
     life_number: u64,
 }
 
-/// Whether an intent is the second half of a reboot. Such a one is no operation of its own, and is in no history.
-pub(crate) fn ends_a_reboot(intent: &str) -> bool {
-    Purpose::of(intent) == Some(Purpose::EndOfReboot)
-}
-
 impl OpenReboots {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -47,20 +43,18 @@ impl OpenReboots {
     /// Follows an entry. `intents` are the operations that were in progress before it.
     pub(crate) fn apply(&mut self, entry: &Entry, intents: &BTreeMap<String, Intent>) {
         match entry {
-            Entry::FenceIntent {
-                intent: order,
+            // An entry that is repeated after the result must not open the reboot again.
+            Entry::RebootOpened {
+                intent,
                 target,
                 life_number,
                 ..
-            } if ends_a_reboot(order) => {
-                // An entry that is repeated after the result must not open the reboot again.
-                if let Some(intent) = intents.keys().find(|id| order_for(id) == *order) {
-                    let reboot = OpenReboot {
-                        intent: intent.clone(),
-                        life_number: *life_number,
-                    };
-                    self.0.insert(target.clone(), reboot);
-                }
+            } if intents.contains_key(intent) => {
+                let reboot = OpenReboot {
+                    intent: intent.clone(),
+                    life_number: *life_number,
+                };
+                self.0.insert(target.clone(), reboot);
             }
             Entry::FenceIntent { target, action, .. } if Action::of(action) == Action::Off => {
                 self.0.remove(target);
@@ -74,8 +68,9 @@ impl OpenReboots {
                 true => *result != Ok(Grade::VerifiedOff),
                 false => result.is_ok(),
             }),
-            Entry::FenceCalledOff { intent, target, .. } => {
-                self.close_if(target, |open| open == intent || order_for(open) == *intent);
+            Entry::FenceCalledOff { intent, target, .. }
+            | Entry::RebootEnded { intent, target, .. } => {
+                self.close_if(target, |open| open == intent);
             }
             Entry::Admitted { node, life } => {
                 self.0

@@ -7,7 +7,7 @@ use super::devices::Devices;
 use crate::{
     broken::{self, Breakage},
     command::FenceOrder,
-    entry::{Entry, SbdDaemon},
+    entry::SbdDaemon,
     ids::NodeName,
     input::FenceOutcome,
     member::{
@@ -15,6 +15,7 @@ use crate::{
         peers::roster::Roster,
         reports::concerns::{Finding, finding},
     },
+    v2::Entry,
     view::WIRING,
 };
 use cib::{

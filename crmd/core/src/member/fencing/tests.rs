@@ -10,14 +10,15 @@ use super::{
 };
 use crate::{
     attributes::Published,
-    command::{Command, FenceOrder},
-    entry::{Entry, Grade, Miswiring},
+    command::FenceOrder,
+    entry::{Grade, Miswiring},
     input::FenceOutcome,
     member::{
         Outbox,
         fixture::{Scene, life},
     },
     status::{Others, Own},
+    v2::{Command, Entry},
 };
 use cib::{Element, fencing::Action};
 
@@ -121,7 +122,7 @@ fn an_order_without_an_intent_is_journalled_before_it_is_given() {
     bench.engine().fire(order, Record::OpenOrder).unwrap();
     assert!(matches!(
         bench.out[..],
-        [Command::Journal(_), Command::Fence(_)]
+        [Command::Journal(_), Command::Fence { .. }]
     ));
     assert_eq!(bench.open_orders(), 1);
 }
@@ -133,9 +134,15 @@ fn the_outcome_for_a_committed_intent_is_evidence_and_goes_on_to_the_coordinator
     let (intent, deadline_ms) = (order.intent.clone(), 99_000);
     bench
         .engine()
-        .fire(order, Record::Intent { deadline_ms })
+        .fire(
+            order,
+            Record::Intent {
+                deadline_ms,
+                is_resumed: false,
+            },
+        )
         .unwrap();
-    assert!(matches!(bench.out[..], [Command::Fence(_)]));
+    assert!(matches!(bench.out[..], [Command::Fence { .. }]));
     let finished = bench
         .engine()
         .finish(&intent, &confirmed(Grade::VerifiedOff), false);
@@ -150,7 +157,7 @@ fn switching_a_node_on_leaves_the_proof_of_its_end() {
     let order = bench.order("b", Action::On);
     bench.engine().fire(order, Record::OpenOrder).unwrap();
     assert!(
-        matches!(bench.out.last(), Some(Command::Fence(order)) if order.action() == Action::On)
+        matches!(bench.out.last(), Some(Command::Fence { order, .. }) if order.action() == Action::On)
     );
     assert_eq!(bench.open_orders(), 0);
     assert!(bench.proofs().is_proven_down(&"b".into()));
@@ -200,7 +207,7 @@ fn a_blamed_device_is_not_fired_at_that_node() {
             is_given
         );
         assert_eq!(
-            matches!(bench.out.last(), Some(Command::Fence(_))),
+            matches!(bench.out.last(), Some(Command::Fence { .. })),
             is_given
         );
     }

@@ -7,12 +7,13 @@
 use crate::{
     attributes::Published,
     broken::{self, Breakage},
-    command::{Command, Severity},
+    command::Severity,
     ids::{Life, NodeName},
     invariant::{Checked, ensure},
     member::{Outbox, peers::roster::Roster, quorum::Quorum},
     settings::Settings,
     status::HeldStatus,
+    v2::Command,
 };
 
 /// The watchdog is fed this often within its time-out, along with a heartbeat.

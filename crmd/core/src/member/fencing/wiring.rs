@@ -11,8 +11,8 @@ use super::{
 };
 use crate::{
     broken::{self, Breakage},
-    command::{Command, FenceOrder, Severity},
-    entry::{Entry, Grade, Miswiring},
+    command::{FenceOrder, Severity},
+    entry::{Grade, Miswiring},
     ids::NodeName,
     input::DeviceSays,
     member::{
@@ -20,6 +20,7 @@ use crate::{
         peers::roster::Roster,
         reports::concerns::{Finding, finding},
     },
+    v2::{Command, Entry},
     view::WIRING,
 };
 use cib::fencing::Kind;
@@ -227,21 +228,20 @@ impl Wiring {
         all.any(|m| m.target == *node && ids_in(devices).any(|id| id == m.device))
     }
 
-    /// Gives an order to the fencing daemon, which is to leave out the devices whose success would prove nothing.
+    /// Returns the devices that an order, which is given now, must leave out because their success would prove nothing.
     ///
     /// # Errors
-    /// There is no other device; no order was given.
-    pub(crate) fn order_fencing(
+    /// There is no other device, so the order cannot be given.
+    pub(crate) fn devices_to_avoid(
         &mut self,
         seen: &Observed<'_>,
         sbd: &Sbd<'_>,
-        order: FenceOrder,
-        out: &mut Outbox,
-    ) -> Result<(), String> {
+        order: &FenceOrder,
+    ) -> Result<Vec<String>, String> {
         let mut left_out = BTreeMap::new();
         let target = &order.target;
         if order.action().fences() {
-            let unheeded = self.messages.send(sbd, &order).into_iter();
+            let unheeded = self.messages.send(sbd, order).into_iter();
             left_out.extend(unheeded.map(|(id, why)| (id, format!("is not used, because {why}"))));
             let why = format!(
                 "is not fired again: it has reported {target} as off while {target} kept running; {}",
@@ -252,20 +252,11 @@ impl Wiring {
                     .map(|id| (id.to_owned(), why.clone())),
             );
         }
-        if left_out.is_empty() {
-            out.push(Command::Fence(order));
-        } else if seen.devices.ids().any(|id| !left_out.contains_key(id)) {
-            out.push(Command::FenceWithout {
-                order,
-                devices: left_out.into_keys().collect(),
-            });
-        } else {
-            self.messages.forget(&order.intent);
-            return Err(
-                Vec::from_iter(left_out.iter().map(|(id, why)| format!("{id} {why}"))).join("; "),
-            );
+        if left_out.is_empty() || seen.devices.ids().any(|id| !left_out.contains_key(id)) {
+            return Ok(left_out.into_keys().collect());
         }
-        Ok(())
+        self.messages.forget(&order.intent);
+        Err(Vec::from_iter(left_out.iter().map(|(id, why)| format!("{id} {why}"))).join("; "))
     }
 
     fn barred<'a>(

@@ -5,13 +5,14 @@
 
 use super::recovery_without_fencing::stop_ms;
 use crate::{
-    command::{AgentAction, Command, RunId, Severity},
+    command::{AgentAction, RunId, Severity},
     document::{self, Standing},
     history,
     ids::{Life, NodeName},
     invariant::{Checked, ensure},
     member::{Facts, Outbox, Restraint, fencing::access, view_change::takeover::Takeover},
     transition::{self, Transition, agent_action},
+    v2::Command,
 };
 use cib::Element;
 use scheduler::{

@@ -5,12 +5,12 @@
 use crate::{
     broken::{self, Breakage},
     command::Severity,
-    entry::Entry,
     evaluate,
     ids::{NodeName, RequestId, Term},
     member::{Facts, Outbox},
     record::{Record, RecordKind},
-    request::{CibChange, Request},
+    request::CibChange,
+    v2::{Entry, Request},
 };
 use cib::{Element, Version};
 use std::collections::BTreeMap;

@@ -2,9 +2,9 @@
 
 use crate::{
     command::Severity,
-    entry::Entry,
     member::{Facts, Local},
-    record::{History, Record, RecordKind},
+    record::{Record, RecordKind},
+    v2::{Entry, History},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -49,7 +49,7 @@ impl Facts {
         records.extend(refused.cloned());
         History {
             records,
-            fencing: self.state.fencing.iter().cloned().collect(),
+            fencing: Vec::from_iter(self.state.fencing.iter().map(|r| self.state.with_proof(r))),
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Requests from local callers of this node that are not answered yet.
 
 use crate::{
-    attributes, cause,
-    entry::FenceRecord,
+    cause,
     ids::{NodeName, RequestId, Term},
     input::ClientId,
     invariant::{Checked, ensure},
     member::{Facts, Identity, Local, cycle::executor::evaluated},
-    request::{PRIVATE, Request, Response},
+    request::PRIVATE,
+    v2::{FenceRecord, LeftOff, Request, Response},
     view::Alone,
 };
 use std::collections::BTreeMap;
@@ -200,7 +200,7 @@ impl Facts {
                 let wanted = records.filter(|r| target.as_ref().is_none_or(|t| r.target == *t));
                 let dated = wanted.map(|record| FenceRecord {
                     at_s: self.clocks.fencing_date_s(&record.intent, record.at_s),
-                    ..record.clone()
+                    ..self.state.with_proof(record)
                 });
                 Response::FenceHistory(dated.collect())
             }
@@ -208,6 +208,7 @@ impl Facts {
                 Response::FencingPauses(self.state.pauses.events.iter().cloned().collect())
             }
             Request::History => Response::History(self.history_of_cluster()),
+            Request::LeftOff => Response::LeftOff(LeftOff::among(&self.private_attributes())),
             Request::PrivateAttributes => Response::PrivateAttributes(self.private_attributes()),
             _ => return None,
         })
@@ -264,11 +265,7 @@ impl Local {
         // The lost coordinator may have had it carried out, and an increment must not count twice.
         let is_increment = evaluated(None, value.clone()) != *value;
         let expects_answer = self.facts.has_lease() && self.alone_state().is_none();
-        if node != self.facts.me()
-            || is_increment
-            || expects_answer
-            || attributes::needs_consent(name)
-        {
+        if node != self.facts.me() || is_increment || expects_answer {
             return false;
         }
         let (name, value) = (name.clone(), value.clone());

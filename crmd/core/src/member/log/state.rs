@@ -5,24 +5,22 @@
 
 mod briefing;
 mod credentials;
+mod proven;
 
 use super::records::Records;
 pub use crate::entry::FenceRecord;
 pub(crate) use briefing::RESOURCE_NAMES;
+use proven::Proven;
 
 use crate::{
-    entry::{Entry, Grade, Member, Worth},
+    entry::{Grade, Member, Worth},
     evaluate, history,
     ids::{Index, Life, NodeName, RaftId, RequestId},
     level::Level,
     member::{
         fencing::{
-            access::CutOff,
-            delays::Delays,
-            fence_times::FenceTimes,
-            reboots::{self, OpenReboots},
-            sbd::SbdDaemons,
-            wiring::Blamed,
+            access::CutOff, delays::Delays, fence_times::FenceTimes, reboots::OpenReboots,
+            sbd::SbdDaemons, wiring::Blamed,
         },
         view_change::{lineage::Lineage, sides::Takeovers},
     },
@@ -30,6 +28,7 @@ use crate::{
     recent::Recent,
     status::HeldStatus,
     tolerance::Tolerance,
+    v2::Entry,
 };
 use cib::{Element, fencing::Action};
 use serde::{Deserialize, Serialize};
@@ -160,6 +159,8 @@ pub struct Replicated {
     pub intents: BTreeMap<String, Intent>,
     /// Fencing history, oldest first.
     pub fencing: VecDeque<FenceRecord>,
+    /// What each success in that history has shown.
+    proven: Proven,
     /// When the fencing of a node was last acknowledged, in seconds since the epoch. Older releases go by this.
     pub fencing_seen: BTreeMap<NodeName, i64>,
     /// The intents of the records that had ended when they were acknowledged, and are no longer shown.
@@ -224,6 +225,8 @@ pub struct Snapshot {
     witnesses: BTreeSet<RaftId>,
     intents: BTreeMap<String, Intent>,
     fencing: VecDeque<FenceRecord>,
+    #[serde(default, skip_serializing_if = "Proven::is_empty")]
+    proven: Proven,
     #[serde(default)]
     fencing_seen: BTreeMap<NodeName, i64>,
     /// Left out where the times in `fencing_seen` say the same.
@@ -292,6 +295,7 @@ impl Default for Replicated {
             witnesses: BTreeSet::new(),
             intents: BTreeMap::new(),
             fencing: VecDeque::new(),
+            proven: Proven::default(),
             fencing_seen: BTreeMap::new(),
             acknowledged: BTreeSet::new(),
             pauses: Pauses::default(),
@@ -317,9 +321,28 @@ impl Default for Replicated {
 
 impl Replicated {
     /// Applies the next entry. Returns whether the configuration changed.
-    pub fn apply(&mut self, index: Index, entry: &Entry) -> bool {
+    pub fn apply_entry(&mut self, index: Index, entry: &Entry) -> bool {
+        let meant = self.meaning_of(index, entry);
+        self.apply_meant(index, meant.as_ref().unwrap_or(entry))
+    }
+
+    /// What the next entry means, if it has the form of an earlier feature level.
+    pub(crate) fn meaning_of(&self, index: Index, entry: &Entry) -> Option<Entry> {
+        entry.meant(|node| !self.members.contains_key(node) && self.takeovers.ends(index, node))
+    }
+
+    /// Applies an entry that has no earlier form.
+    pub(crate) fn apply_meant(&mut self, index: Index, entry: &Entry) -> bool {
         let is_of_remote = matches!(entry, Entry::MemberRemoved { node } if self.is_remote(node));
         let only_forgets = self.trace_takeovers(index, entry);
+        // Whatever is still known of a forgotten node goes as it would at a removal.
+        let removal = match entry {
+            Entry::TakeoverForgotten { node } if only_forgets => {
+                Some(Entry::MemberRemoved { node: node.clone() })
+            }
+            _ => None,
+        };
+        let entry = removal.as_ref().unwrap_or(entry);
         let has_changed = self.apply_content(index, entry);
         self.sort_members();
         self.trace_lineage(entry, is_of_remote || only_forgets);
@@ -338,6 +361,9 @@ impl Replicated {
             | Entry::FenceTook(_)
             | Entry::Continued(_)
             | Entry::PromotionsHeld
+            | Entry::RebootEnded { .. }
+            | Entry::RebootOpened { .. }
+            | Entry::TakeoverForgotten { .. }
             | Entry::Sbd { .. } => {}
             Entry::Miswired(miswiring) => self.blamed.add(miswiring),
             Entry::FeatureLevel { level } => {
@@ -385,7 +411,6 @@ impl Replicated {
                     state.detached = detached.clone();
                 }
             }
-            Entry::FenceIntent { intent, .. } if reboots::ends_a_reboot(intent) => {}
             Entry::FenceIntent {
                 intent,
                 target,
@@ -418,6 +443,7 @@ impl Replicated {
             Entry::FenceCalledOff { intent, .. } => {
                 self.intents.remove(intent);
                 self.fencing.retain(|record| record.intent != *intent);
+                self.proven.forget(intent);
             }
             Entry::FencingSeen { target, at_s } => self.acknowledge(target.as_ref(), *at_s),
             Entry::FencingPause { pause, change } => self.pauses.apply(pause, change),
@@ -591,6 +617,8 @@ impl Replicated {
             device,
             by,
             at_s,
+            proven,
+            ..
         } = entry
         else {
             return;
@@ -636,6 +664,7 @@ impl Replicated {
             self.cut_off.note(&self.cib, &record);
         }
         self.acknowledged.remove(intent);
+        self.proven.note(&record, *proven, &self.cib);
         match self.fencing.iter_mut().rev().find(|r| r.intent == *intent) {
             Some(known) => *known = record,
             None => self.remember(record),
@@ -666,6 +695,7 @@ impl Replicated {
             && let Some(oldest) = self.fencing.pop_front()
         {
             self.acknowledged.remove(&oldest.intent);
+            self.proven.forget(&oldest.intent);
         }
     }
 
@@ -743,6 +773,7 @@ impl Replicated {
             witnesses: self.witnesses.clone(),
             intents: self.intents.clone(),
             fencing: self.fencing.clone(),
+            proven: self.proven.clone(),
             fencing_seen: self.fencing_seen.clone(),
             acknowledged: Some(self.acknowledged.clone())
                 .filter(|all| *all != acknowledged_by_time(&self.fencing, &self.fencing_seen)),
@@ -802,6 +833,7 @@ impl Replicated {
                 .acknowledged
                 .unwrap_or_else(|| acknowledged_by_time(&s.fencing, &s.fencing_seen)),
             fencing: s.fencing,
+            proven: s.proven,
             fencing_seen: s.fencing_seen,
             pauses: s.pauses,
             preferred: s.preferred,
@@ -822,6 +854,7 @@ impl Replicated {
             plain_majority: s.plain_majority,
         };
         state.sort_members();
+        state.proven.complete(&state.fencing, &state.cib);
         Ok(state)
     }
 }
@@ -860,8 +893,8 @@ mod tests {
             addresses: vec!["127.0.0.2".into()],
             ports: Ports::default(),
         };
-        state.apply(1, &Entry::MemberAdded(member));
-        state.apply(
+        state.apply_entry(1, &Entry::MemberAdded(member));
+        state.apply_entry(
             2,
             &Entry::Admitted {
                 node: "b".into(),
@@ -880,6 +913,8 @@ mod tests {
             device: "lab".into(),
             by: None,
             at_s: 5,
+            proven: None,
+            is_takeover: false,
         }
     }
 
@@ -898,8 +933,8 @@ mod tests {
     fn a_life_ends_only_by_a_confirmation_that_frees() {
         let mut state = with_member();
         assert!(state.members["b"].is_active());
-        state.apply(3, &intent());
-        state.apply(
+        state.apply_entry(3, &intent());
+        state.apply_entry(
             4,
             &Entry::Admitted {
                 node: "b".into(),
@@ -910,12 +945,12 @@ mod tests {
             state.members["b"].is_active_in(&life(1)),
             "not while fencing is unresolved"
         );
-        state.apply(5, &result(1, Ok(Grade::Asked)));
+        state.apply_entry(5, &result(1, Ok(Grade::Asked)));
         assert!(state.members["b"].is_active(), "ssh proves nothing");
-        state.apply(6, &intent());
-        state.apply(7, &result(1, Ok(Grade::VerifiedOff)));
+        state.apply_entry(6, &intent());
+        state.apply_entry(7, &result(1, Ok(Grade::VerifiedOff)));
         assert!(!state.members["b"].is_active());
-        state.apply(
+        state.apply_entry(
             8,
             &Entry::Admitted {
                 node: "b".into(),
@@ -926,7 +961,7 @@ mod tests {
             !state.members["b"].is_active(),
             "an ended life is not admitted again"
         );
-        state.apply(
+        state.apply_entry(
             9,
             &Entry::Admitted {
                 node: "b".into(),
@@ -940,14 +975,14 @@ mod tests {
     #[test]
     fn fencing_that_somebody_has_seen_is_told_no_more_and_still_known() {
         let mut state = with_member();
-        state.apply(3, &intent());
+        state.apply_entry(3, &intent());
         let seen = |target: Option<&str>, at_s| Entry::FencingSeen {
             target: target.map(Into::into),
             at_s,
         };
-        state.apply(4, &seen(None, i64::MAX));
+        state.apply_entry(4, &seen(None, i64::MAX));
         assert_eq!(state.fencing_to_tell().count(), 1, "it is under way");
-        state.apply(5, &result(1, Ok(Grade::VerifiedOff)));
+        state.apply_entry(5, &result(1, Ok(Grade::VerifiedOff)));
         let restored = |state: &Replicated| Replicated::restore(&state.snapshot()).unwrap();
         let mut state = restored(&state);
         assert_eq!(
@@ -955,10 +990,10 @@ mod tests {
             1,
             "it ended later in the log"
         );
-        state.apply(6, &seen(Some("a"), i64::MAX));
+        state.apply_entry(6, &seen(Some("a"), i64::MAX));
         assert_eq!(state.fencing_to_tell().count(), 1, "of another node");
         for (index, at_s) in [(7, -1), (8, i64::MAX)] {
-            state.apply(index, &seen(Some("b"), at_s));
+            state.apply_entry(index, &seen(Some("b"), at_s));
             assert_eq!(restored(&state).fencing_to_tell().count(), 0, "at {at_s}");
         }
         assert_eq!(state.fencing.len(), 1);
@@ -967,18 +1002,18 @@ mod tests {
     #[test]
     fn a_persons_word_counts_after_a_device_that_proved_nothing() {
         let mut state = with_member();
-        state.apply(3, &intent());
-        state.apply(4, &result(1, Ok(Grade::Acknowledged)));
-        state.apply(5, &result(1, Err("no answer".into())));
+        state.apply_entry(3, &intent());
+        state.apply_entry(4, &result(1, Ok(Grade::Acknowledged)));
+        state.apply_entry(5, &result(1, Err("no answer".into())));
         assert!(state.members["b"].is_active());
-        state.apply(6, &result(1, Ok(Grade::Human)));
+        state.apply_entry(6, &result(1, Ok(Grade::Human)));
         assert!(!state.members["b"].is_active());
     }
 
     #[test]
     fn who_left_may_come_back_in_the_same_life() {
         let mut state = with_member();
-        state.apply(
+        state.apply_entry(
             3,
             &Entry::Left {
                 node: "b".into(),
@@ -987,7 +1022,7 @@ mod tests {
             },
         );
         assert!(!state.members["b"].is_active());
-        state.apply(
+        state.apply_entry(
             4,
             &Entry::Admitted {
                 node: "b".into(),
@@ -1000,16 +1035,16 @@ mod tests {
     #[test]
     fn another_machine_under_the_same_name_counts_its_lives_anew() {
         let mut state = with_member();
-        state.apply(3, &intent());
-        state.apply(4, &result(7, Ok(Grade::VerifiedOff)));
-        state.apply(5, &intent());
+        state.apply_entry(3, &intent());
+        state.apply_entry(4, &result(7, Ok(Grade::VerifiedOff)));
+        state.apply_entry(5, &intent());
         let mut member = state.members["b"].member.clone();
         member.raft_id = 9;
-        state.apply(6, &Entry::MemberAdded(member));
+        state.apply_entry(6, &Entry::MemberAdded(member));
         assert_eq!(state.members["b"].ended, 0);
-        state.apply(7, &result(7, Ok(Grade::VerifiedOff)));
+        state.apply_entry(7, &result(7, Ok(Grade::VerifiedOff)));
         assert_eq!(state.members["b"].ended, 0, "the older machine was meant");
-        state.apply(
+        state.apply_entry(
             8,
             &Entry::Admitted {
                 node: "b".into(),
@@ -1033,8 +1068,8 @@ mod tests {
     #[test]
     fn a_snapshot_gives_everything_back() {
         let mut state = with_member();
-        state.apply(3, &intent());
-        state.apply(
+        state.apply_entry(3, &intent());
+        state.apply_entry(
             4,
             &Entry::TokenMade {
                 digest: "t".into(),

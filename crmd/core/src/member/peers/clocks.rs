@@ -6,7 +6,6 @@
 
 use crate::{
     attributes::Attribute,
-    entry::Entry,
     history,
     ids::{Life, NodeName, Now},
     input::AgentOutcome,
@@ -14,6 +13,7 @@ use crate::{
     message::Beat,
     state::Replicated,
     status::{HeldStatus, Own},
+    v2::Entry,
 };
 use cib::Element;
 use std::{borrow::Cow, collections::BTreeMap};

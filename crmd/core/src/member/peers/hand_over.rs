@@ -4,9 +4,10 @@
 //! them in turn.
 
 use crate::{
-    command::{Command, Severity},
+    command::Severity,
     ids::NodeName,
     member::{Facts, Outbox},
+    v2::Command,
 };
 use std::collections::BTreeSet;
 
@@ -75,8 +76,8 @@ mod tests {
         let moment = |mono_ms| Now { mono_ms, wall_s: 0 };
         let mut node = Facts::new(identity, Settings::default(), moment(10_000));
         for (raft_id, name) in (1..).zip(["a", "b", "c"]) {
-            let added = crate::entry::Entry::MemberAdded(member(name, raft_id));
-            node.state.apply(raft_id, &added);
+            let added = crate::v2::Entry::MemberAdded(member(name, raft_id));
+            node.state.apply_entry(raft_id, &added);
         }
         let all: BTreeSet<NodeName> = node.state.members.keys().cloned().collect();
         let (mut hand_over, mut out) = (HandOver::default(), Outbox::default());

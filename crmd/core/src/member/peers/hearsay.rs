@@ -8,7 +8,7 @@ use crate::{
     broken::{self, Breakage},
     ids::NodeName,
     membership::HEARD_BEATS,
-    message::Message,
+    v2::Message,
 };
 use std::collections::BTreeMap;
 

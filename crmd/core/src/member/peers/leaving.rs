@@ -2,14 +2,13 @@
 
 use crate::{
     attributes::Attribute,
-    command::Command,
     history,
     ids::NodeName,
     input::ClientId,
     member::{Facts, Local, Outbox, Restraint},
-    message::Message,
-    request::{RefusalKind, Response, refused},
+    request::{RefusalKind, refused},
     status::HeldStatus,
+    v2::{Command, Message, Response},
 };
 use cib::Element;
 

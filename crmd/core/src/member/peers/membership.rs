@@ -11,13 +11,14 @@ mod stalls;
 
 use crate::{
     broken::{self, Breakage},
-    command::{Command, Severity},
+    command::Severity,
     ids::{Life, NodeName, RaftId, Stamp, Term},
     input::HostFinding,
     invariant::{Checked, ensure},
-    message::{Beat, Message, PeerIdentity},
+    message::{Beat, PeerIdentity},
     settings::Settings,
     tolerance::Tolerance,
+    v2::{Command, Message},
 };
 use lateness::Lateness;
 use stalls::Stalls;

@@ -73,7 +73,10 @@ fn has_keys_by_position(device: &Element) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entry::{Entry, Member, Ports};
+    use crate::{
+        entry::{Member, Ports},
+        v2::Entry,
+    };
 
     /// Plays `+NODE`, `-NODE` and feature levels, with a restart after each, and returns the positions.
     fn after(steps: &str) -> String {
@@ -91,7 +94,7 @@ mod tests {
                     level: step.parse::<u32>().unwrap().try_into().unwrap(),
                 },
             };
-            state.apply(index, &entry);
+            state.apply_entry(index, &entry);
             state = Replicated::restore(&state.snapshot()).unwrap();
         }
         let all = state.positions().into_iter();

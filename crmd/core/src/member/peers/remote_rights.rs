@@ -4,8 +4,9 @@ use crate::{
     attributes,
     ids::NodeName,
     journal::JournalRecord,
-    message::{Beat, Message, NodeStatus},
-    request::{RefusalKind, Request, Response, refused},
+    message::{Beat, NodeStatus},
+    request::{RefusalKind, refused},
+    v2::{Message, Request, Response},
 };
 use cib::{Element, options};
 
@@ -62,6 +63,8 @@ pub(crate) fn refusal(remote: &NodeName, request: &Request) -> Option<Response> 
     let is_allowed = match request {
         Request::Attribute { node, .. }
         | Request::DampenedAttribute { node, .. }
+        | Request::Depart { node }
+        | Request::ReportLeftOff { by: node, .. }
         | Request::Cleanup {
             node: Some(node), ..
         } => node == remote,
@@ -76,6 +79,7 @@ pub(crate) fn refusal(remote: &NodeName, request: &Request) -> Option<Response> 
         | Request::FencingPauses
         | Request::History
         | Request::Leave
+        | Request::LeftOff
         | Request::PrivateAttributes
         | Request::Stay
         | Request::WaitIdle => true,

@@ -3,10 +3,10 @@
 //! Counting costs one addition per event; everything else is calculated only on request.
 
 use crate::{
-    entry::Entry,
     history,
     ids::NodeName,
     member::{Facts, Local},
+    v2::Entry,
     view::NodeView,
 };
 use cib::Element;

@@ -2,9 +2,9 @@
 
 use crate::{
     attributes::Attribute,
-    command::{Command, FenceOrder, Severity},
+    command::{FenceOrder, Severity},
     electorate::Majority,
-    entry::{Entry, Grade},
+    entry::Grade,
     ids::NodeName,
     input::{ClientId, DeviceSays, FenceOutcome},
     level::Level,
@@ -19,9 +19,10 @@ use crate::{
         peers::roster::Roster,
     },
     membership::Event,
-    message::{Beat, Message, Proof},
+    message::{Beat, Proof},
     pauses::PauseEnds,
-    request::{RefusalKind, Response, refused},
+    request::{RefusalKind, refused},
+    v2::{Command, Entry, Message, Response},
     view::Alone,
 };
 use cib::fencing::{Action, Kind};

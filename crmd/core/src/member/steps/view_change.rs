@@ -3,7 +3,7 @@
 use crate::{
     Successor,
     attributes::Attribute,
-    command::{Command, Severity},
+    command::Severity,
     entry::{self, Grade},
     generation::Position,
     ids::{Index, NodeName, RaftId},
@@ -14,9 +14,9 @@ use crate::{
         holds::carried,
         view_change::{self, by_order, decide::Decision, pending, reinstalled},
     },
-    message::{Message, Proof},
-    request::Request,
+    message::Proof,
     state::MemberState,
+    v2::{Command, Message, Request},
     view::{Alone, TakeoverView},
 };
 use cib::fencing::Action;

@@ -3,16 +3,16 @@
 
 use super::takeover::LogPositions;
 use crate::{
-    command::{Command, Severity, Takeover},
-    entry::{Entry, Grade},
+    command::Severity,
+    confirmation::Confirmation,
+    entry::Grade,
     ids::{NodeName, RaftId},
     member::{Outbox, peers::roster::Roster, quorum::Quorum},
+    protocol::compat::forms::TAKEOVER_INTENT,
     status::Statuses,
+    v2::{Command, Entry, Takeover},
 };
 use std::collections::BTreeSet;
-
-/// How the ids of a takeover's fencing results begin. The log knows a takeover by that.
-pub(super) const INTENT: &str = "taken-over-";
 
 /// Why a person cannot make this node lead alone now.
 pub(crate) fn obstacle(
@@ -62,13 +62,15 @@ pub(crate) fn go_on(
         );
         out.log(Severity::Error, text);
         entries.push(Entry::FenceResult {
-            intent: format!("{INTENT}{raft_id}-{life_number}"),
+            intent: format!("{TAKEOVER_INTENT}{raft_id}-{life_number}"),
             target: node.clone(),
             life_number,
             result: Ok(Grade::Human),
             device: who.to_owned(),
             by: None,
             at_s: wall_s,
+            proven: Some(Confirmation::Human),
+            is_takeover: true,
         });
         entries.push(Entry::MemberRemoved { node: node.clone() });
     }

@@ -10,7 +10,6 @@ use super::{
 };
 use crate::{
     attributes::{Attribute, Published},
-    command::Command,
     generation::Group,
     ids::NodeName,
     member::{
@@ -19,6 +18,7 @@ use crate::{
         quorum::Quorum,
     },
     message::Proof,
+    v2::Command,
 };
 use cib::fencing::Action;
 

@@ -2,7 +2,7 @@
 
 use super::own_state::OwnState;
 use crate::{
-    entry::{Entry, Grade},
+    entry::Grade,
     generation::{self, Continuation, Founding},
     ids::NodeName,
     member::{
@@ -11,6 +11,7 @@ use crate::{
         quorum::Quorum,
     },
     message::Proof,
+    v2::Entry,
 };
 use cib::fencing::Kind;
 use std::collections::BTreeSet;
@@ -107,6 +108,8 @@ pub(crate) fn entries_of(
         device: proof.device.clone(),
         by: is_device.then(|| proof.by.clone()),
         at_s: wall_s,
+        proven: None,
+        is_takeover: false,
     };
     intent.into_iter().chain([result]).collect()
 }

@@ -1,7 +1,6 @@
 //! The part of the replicated state that tells which generations this log has been through, and whether it may begin another.
 
 use crate::{
-    entry::Entry,
     evaluate,
     generation::Continuation,
     ids::{NodeName, RequestId},
@@ -11,6 +10,7 @@ use crate::{
         quorum,
     },
     state::Replicated,
+    v2::Entry,
 };
 use cib::{
     Element,
@@ -298,7 +298,7 @@ mod tests {
 
     fn after(mut state: Replicated, entries: &[Entry]) -> Replicated {
         for entry in entries {
-            state.apply(state.applied + 1, entry);
+            state.apply_entry(state.applied + 1, entry);
         }
         Replicated::restore(&state.snapshot()).unwrap()
     }

@@ -6,13 +6,13 @@
 use super::spared::{Unmanaged, spared_by};
 use crate::{
     broken::{self, Omission},
-    entry::Entry,
     evaluate,
     generation::Spared,
     ids::{Index, NodeName, Now, Term},
     member::{fencing::devices::Devices, peers::raft_view::Raft},
     pause::{Pause, PauseChange},
     state::Replicated,
+    v2::Entry,
 };
 use cib::Element;
 use scheduler::{NoQuorum, Options};

@@ -21,7 +21,6 @@ use super::{
 use crate::{
     attributes::Published,
     broken::{self, Breakage},
-    command::Command,
     electorate::Majority,
     entry::Grade,
     generation::{Group, Position, Spared},
@@ -34,7 +33,8 @@ use crate::{
         quorum::Quorum,
         reports::concerns::Finding,
     },
-    message::{Message, Proof},
+    message::Proof,
+    v2::{Command, Message},
 };
 use ballot::Ballot;
 use cib::fencing::Action;

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     Successor,
-    command::{Command, Severity},
+    command::Severity,
     entry::Grade,
     generation::ABSENT,
     ids::{NodeName, RaftId},
@@ -23,6 +23,7 @@ use crate::{
     },
     message::Proof,
     state::MemberState,
+    v2::Command,
 };
 use std::collections::BTreeMap;
 

@@ -5,9 +5,7 @@
 //!
 //! Must never believe a removed node in anything but that it serves, and only by the key that the log has for it.
 
-use super::by_order::INTENT;
 use crate::{
-    entry::Entry,
     ids::{Index, NodeName, RaftId},
     level::Level,
     member::{
@@ -16,6 +14,7 @@ use crate::{
     },
     sides::{Memory, Notice, Removed, Report, Speaker},
     state::Replicated,
+    v2::Entry,
     view::REJECTED,
 };
 use serde::{Deserialize, Serialize};
@@ -44,6 +43,11 @@ impl Takeovers {
         self.removed.get(node)
     }
 
+    /// Whether a removal at this index ends the wait for a node. The one that follows the takeover's result belongs to the takeover.
+    pub(crate) fn ends(&self, index: Index, node: &str) -> bool {
+        self.removed.contains_key(node) && index != self.index + 1
+    }
+
     pub(crate) fn removed(&self) -> impl Iterator<Item = &Removed> {
         self.removed.values()
     }
@@ -53,7 +57,11 @@ impl Replicated {
     /// Follows an entry before it is applied to the members. Returns whether it only forgets a node that a takeover has removed.
     pub(crate) fn trace_takeovers(&mut self, index: Index, entry: &Entry) -> bool {
         match entry {
-            Entry::FenceResult { intent, target, .. } if intent.starts_with(INTENT) => {
+            Entry::FenceResult {
+                target,
+                is_takeover: true,
+                ..
+            } => {
                 if let Some(state) = self.members.get(target) {
                     let keys = self.keys_of(target).into_iter();
                     let keys = keys.flat_map(|keys| [Some(keys.key), keys.other]).flatten();
@@ -63,8 +71,10 @@ impl Replicated {
                 }
                 self.takeovers.index = index;
             }
-            // The removal that follows such a result belongs to the takeover.
-            Entry::MemberRemoved { node } if index != self.takeovers.index + 1 => {
+            Entry::MemberRemoved { node } if self.takeovers.ends(index, node) => {
+                return self.takeovers.removed.remove(node).is_some();
+            }
+            Entry::TakeoverForgotten { node } if !self.members.contains_key(node) => {
                 return self.takeovers.removed.remove(node).is_some();
             }
             Entry::MemberAdded(member) => {

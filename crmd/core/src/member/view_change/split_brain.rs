@@ -6,12 +6,13 @@
 //! when it comes back. A node that the others no longer accept as a member starts nothing.
 
 use crate::{
-    command::{Command, Severity},
+    command::Severity,
     ids::{NodeName, Term},
     invariant::{Checked, ensure},
     member::{Outbox, fencing::evidence::Proofs, peers::roster::Roster, quorum::Quorum},
     message::Beat,
     state::MemberState,
+    v2::Command,
 };
 use std::collections::BTreeSet;
 

@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     attributes::Attribute,
-    command::{self, Command, Severity},
+    command::Severity,
     entry::Grade,
     ids::NodeName,
     invariant::{Checked, ensure},
@@ -33,6 +33,7 @@ use crate::{
         fencing::{evidence::Proofs, lifecycle::Phase, own_orders::AGAIN_MS, pauses::ActivePauses},
         quorum::Quorum,
     },
+    v2::{self, Command},
     view::Alone,
 };
 use preference::Weighing;
@@ -312,7 +313,7 @@ pub(crate) fn go_on(
             true,
         )));
     } else {
-        out.push(Command::TakeOver(command::Takeover {
+        out.push(Command::TakeOver(v2::Takeover {
             with: roster.raft_ids_of(&half.with),
             down: roster.raft_ids_of(&half.rivals),
             facts: Vec::new(),

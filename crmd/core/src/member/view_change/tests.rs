@@ -9,8 +9,7 @@ use super::{
     takeover::{Half, Race, RivalDevices},
 };
 use crate::{
-    command::{Command, Takeover},
-    entry::{Entry, Grade},
+    entry::Grade,
     level::Level,
     member::{
         fencing::{own_access::OwnAccess, power::Readiness},
@@ -18,6 +17,7 @@ use crate::{
     },
     message::Beat,
     status::{HeldStatus, Others, Statuses},
+    v2::{Command, Entry, Takeover},
 };
 use cib::fencing::Action;
 

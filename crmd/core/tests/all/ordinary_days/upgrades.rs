@@ -1,6 +1,6 @@
 //! Members are upgraded one by one, and the feature level follows.
 
-use super::stage::{SUPPORTS, Stage, TERM, change};
+use super::stage::{SUPPORTS, Stage, TERM, change, option};
 use crmd_core::{
     entry::{Entry, Ports},
     level::Level,
@@ -34,6 +34,18 @@ fn the_level_is_raised_when_the_last_member_is_upgraded() {
     let mut stage = with_old("c");
     assert_eq!(level(&stage), Level::ONE);
     upgrade(&mut stage, "c");
+    assert_eq!(level(&stage), Level::SUPPORTED);
+}
+
+#[test]
+fn a_held_level_rises_only_when_it_is_released() {
+    let mut stage = with_old("c");
+    stage.ask(option("hold-feature-level", "true"));
+    upgrade(&mut stage, "c");
+    stage.pass(10_000);
+    assert_eq!(level(&stage), Level::ONE);
+    stage.ask(option("hold-feature-level", "false"));
+    stage.pass(1_000);
     assert_eq!(level(&stage), Level::SUPPORTED);
 }
 

@@ -209,7 +209,7 @@ impl Stage {
             ..settings
         };
         let mut stage = Self {
-            node: Node::new(identity, settings, now),
+            node: Node::create(identity, settings, now),
             now_ms: 1_000,
             index: 0,
             heard: BTreeSet::from(["b", "c"]),

@@ -9,7 +9,7 @@ use client::{
     source::{Source, of_daemon},
 };
 use crmd_core::view::NodeView;
-use proto::fencing::{CheckRequest, KeepRequest, RegisterRequest};
+use proto::fencing::{CheckRequest, KeepRequest};
 use std::{
     thread::sleep,
     time::{Duration, Instant},
@@ -68,12 +68,10 @@ impl Correction<'_> {
     /// # Errors
     /// It refuses.
     pub(super) fn make(&mut self, present: &Parameters, given: &Parameters) -> Result<(), Failure> {
-        let request = RegisterRequest {
-            device: self.id.to_owned(),
-            parameters: changes(present, given).into_iter().collect(),
-            ..RegisterRequest::default()
-        };
-        self.fencing.register(request).map_err(of_daemon)
+        let changes = changes(present, given);
+        self.fencing
+            .correct_credentials(self.id, changes)
+            .map_err(of_daemon)
     }
 
     /// Takes the correction back, with the earlier `secrets`, if the device now fails for all of these nodes.

@@ -6,10 +6,11 @@ use super::{
     started::{NOT_RUNNING, is_probe},
 };
 use crate::{
-    command::{AgentAction, Command},
+    command::AgentAction,
     ids::Now,
     input::{AgentOutcome, ExecStatus},
     journal::JournalRecord,
+    v2::Command,
 };
 use std::collections::BTreeMap;
 

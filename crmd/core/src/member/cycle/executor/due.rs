@@ -4,7 +4,7 @@
 //! them.
 
 use super::{Executor, Job, Recurring};
-use crate::{command::Command, ids::Now, status::Own};
+use crate::{ids::Now, status::Own, v2::Command};
 
 /// Monitors that resume after a daemon restart have all run within their interval, and within this time.
 const RESUMED_WITHIN_MS: u64 = 60_000;

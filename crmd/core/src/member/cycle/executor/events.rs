@@ -2,10 +2,11 @@
 
 use super::{Executor, Job};
 use crate::{
-    command::{AgentAction, Command, Severity},
+    command::{AgentAction, Severity},
     history,
     input::AgentOutcome,
     status::Own,
+    v2::Command,
 };
 use cib::agents::{Agent, Capability};
 use scheduler::history::NO_CARRIER;

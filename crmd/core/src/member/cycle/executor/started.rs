@@ -3,9 +3,10 @@
 
 use crate::{
     broken::{self, Breakage},
-    command::{AgentAction, Command},
+    command::AgentAction,
     input::{AgentOutcome, ExecStatus},
     journal::JournalRecord,
+    v2::Command,
 };
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,11 +1,7 @@
 //! Join tokens and the keys of members in the replicated state.
 
 use super::{Replicated, Token};
-use crate::{
-    entry::{Entry, Keys},
-    ids::NodeName,
-    request::TokenView,
-};
+use crate::{entry::Keys, ids::NodeName, request::TokenView, v2::Entry};
 
 /// Number of join tokens remembered.
 const TOKENS: usize = 200;

@@ -3,8 +3,9 @@
 use super::{Membership, Reach};
 use crate::{
     broken::{self, Breakage},
-    command::{Command, Severity},
+    command::Severity,
     ids::NodeName,
+    v2::Command,
     view::Stall,
 };
 use std::collections::BTreeMap;

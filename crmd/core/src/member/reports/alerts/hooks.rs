@@ -3,12 +3,12 @@
 use super::{Event, Teller, calls, problems};
 use crate::{
     attributes,
-    command::{Command, Severity},
-    entry::Entry,
+    command::Severity,
     ids::NodeName,
     journal::JournalRecord,
     member::{Facts, Outbox, reports::metrics::Counters},
     membership,
+    v2::{Command, Entry},
     view::Concern,
 };
 use cib::Element;

@@ -10,7 +10,8 @@ use crate::{
         view_change::takeover::{Half, LogPositions, Race},
     },
     membership::Reach,
-    message::{Message, Proof},
+    message::Proof,
+    v2::Message,
 };
 use cib::fencing::Action;
 

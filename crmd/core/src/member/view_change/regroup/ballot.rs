@@ -3,7 +3,7 @@
 use super::{Observed, outside, positions::Positions, reconcile};
 use crate::{
     broken::{self, Omission},
-    command::{Command, Severity},
+    command::Severity,
     generation::{self, Group, Position, Proposal},
     ids::{Index, NodeName, RaftId, Term},
     invariant::{Checked, ensure},
@@ -18,6 +18,7 @@ use crate::{
         },
     },
     message::Proof,
+    v2::Command,
 };
 use std::{cmp::Reverse, collections::BTreeSet};
 

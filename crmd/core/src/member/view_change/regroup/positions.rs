@@ -8,7 +8,7 @@ use crate::{
         Outbox, peers::roster::Roster, quorum::Quorum, reports::concerns::LASTING_MS,
         view_change::own_state::OwnState,
     },
-    message::Message,
+    v2::Message,
 };
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,7 @@
 
 use super::positions::Positions;
 use crate::{
-    command::{Command, Severity},
+    command::Severity,
     electorate::Majority,
     evaluate,
     generation::{self, Position, Service},
@@ -14,6 +14,7 @@ use crate::{
         reports::concerns::{CERTAIN_MS, Finding, LASTING_MS, finding},
         view_change::own_state::OwnState,
     },
+    v2::Command,
 };
 
 /// Pause between two attempts to copy a log.

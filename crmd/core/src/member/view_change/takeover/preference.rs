@@ -1,7 +1,7 @@
 //! Works out what the log should say in advance of a race: which half is preferred, and how slow a device can be (safety.md, 19).
 
 use crate::{
-    entry::{Entry, Worth},
+    entry::Worth,
     ids::{NodeName, Stamp},
     level::Level,
     member::{
@@ -9,6 +9,7 @@ use crate::{
         quorum::Quorum,
     },
     status::{HeldStatus, Statuses},
+    v2::Entry,
 };
 use std::{cmp::Reverse, collections::BTreeMap};
 

@@ -1,0 +1,70 @@
+//! Serves the calls of [`ToFencer`], which only programs on this node may make.
+
+use super::{Callers, Service};
+use crmd_core::{
+    command::FenceOrder,
+    v2::calls::{Answer, ToFencer},
+};
+use proto::{
+    calls::{Body, calls_server::Calls},
+    fencing::FenceRequest,
+};
+use tonic::{Request, Response, Status};
+use transport::calls;
+
+#[tonic::async_trait]
+impl Calls for Service {
+    async fn call(&self, request: Request<Body>) -> Result<Response<Body>, Status> {
+        let extensions = request.extensions();
+        self.authorise(extensions)?;
+        if self.callers == Callers::Peers {
+            return Err(Status::permission_denied(
+                "only programs on the same node may request this",
+            ));
+        }
+        let answer = match calls::read(request.get_ref())? {
+            ToFencer::Execute {
+                order,
+                without,
+                is_resumed,
+                ..
+            } => {
+                let reply = self
+                    .carry_out(extensions, request_of(order, &without), is_resumed)
+                    .await?;
+                Answer::fenced(
+                    reply.done.then_some(reply.grade),
+                    reply.device,
+                    reply.by_node,
+                    reply.reason,
+                )
+            }
+            ToFencer::CorrectCredentials {
+                device, changes, ..
+            } => {
+                let caller = self.authorise_to_change(extensions).await?;
+                self.correct_credentials(caller, device, changes).await?;
+                Answer::Done
+            }
+            _ => return Err(calls::unknown()),
+        };
+        calls::answer(&answer)
+    }
+}
+
+/// An order in the form in which the fencing daemons pass it among each other.
+fn request_of(order: FenceOrder, without: &[String]) -> FenceRequest {
+    FenceRequest {
+        intent: order.intent,
+        target: order.target.to_string(),
+        life_number: order.life_number,
+        action: order.action,
+        timeout_ms: order.timeout_ms,
+        delay_ms: order.delay_ms,
+        term: order.term,
+        relayed: false,
+        origin: order.origin,
+        device: without.iter().flat_map(|id| ["!", id]).collect(),
+        at_once: order.at_once,
+    }
+}
