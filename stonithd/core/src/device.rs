@@ -483,7 +483,7 @@ impl Device {
         configured.filter(|ms| *ms > 0)
     }
 
-    /// How long the device may keep reporting "on" after it accepted "off".
+    /// How long the device may keep reporting "on" after it accepted "off". 0 leaves that to the action's time-out.
     pub(crate) fn power_timeout_ms(&self) -> Option<u64> {
         value::duration_ms(self.parameter(POWER_TIMEOUT)?)
     }

@@ -323,6 +323,18 @@ impl<'a> Given<'a> {
         Ok(text.and_then(duration_ms).unwrap_or_default())
     }
 
+    /// Returns a time-out. As with the fence agents, 0 sets no limit of its own, so that only the action's applies.
+    ///
+    /// # Errors
+    /// The value is not a time.
+    pub(super) fn limit_ms(&self, name: &str) -> Result<u64, Fault> {
+        const DAY_MS: u64 = 24 * 3_600_000;
+        Ok(match self.time_ms(name)? {
+            0 => DAY_MS,
+            ms => ms,
+        })
+    }
+
     /// Returns a yes/no value; no if there is none.
     ///
     /// # Errors

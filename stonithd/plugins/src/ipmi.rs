@@ -1,7 +1,7 @@
 //! Fencing by the management controller (BMC) in the node's own machine, over the network with IPMI.
 //!
 //! Each call goes through the crate ipmi-rs, in a session of its own. `ipmitool` is used where the configuration or the BMC needs
-//! more than IPMI 2.0 with cipher suite 3.
+//! more than IPMI 2.0 with cipher suite 3 or 17.
 //! "Off" is always a hard power-off: a soft one leaves the decision to the node.
 
 mod declaration;
@@ -9,6 +9,9 @@ mod native;
 mod refusals;
 mod session;
 mod settings;
+mod suite;
+#[cfg(test)]
+mod tests;
 mod tool;
 mod wire;
 
@@ -24,6 +27,7 @@ use refusals::Refusals;
 use settings::Settings;
 use std::{collections::BTreeMap, time::Duration};
 use stonithd_core::{Call, CallResult, Power, Verb, host_list};
+use suite::Accepted;
 use tokio::time::sleep;
 pub use tool::own_controller;
 
@@ -49,12 +53,15 @@ enum Order {
 
 /// The IPMI plugin.
 #[derive(Debug, Default)]
-pub(super) struct Ipmi(Refusals);
+pub(super) struct Ipmi {
+    refusals: Refusals,
+    accepted: Accepted,
+}
 
 impl Plugin for Ipmi {
     fn call<'a>(&'a self, call: &'a Call) -> BoxFuture<'a, CallResult> {
         Box::pin(async move {
-            let answer = run(&self.0, call).await;
+            let answer = run(self, call).await;
             answer.unwrap_or_else(|e| failed(format!("device {}: {e}", call.device)))
         })
     }
@@ -85,9 +92,9 @@ pub(super) async fn machine(call: &Call) -> Option<String> {
 pub(super) async fn refused_login(call: &Call) -> Option<String> {
     let until = Until::after(call.timeout_ms);
     let settings = &Settings::read(&call.parameters, until).await.ok()?;
-    let refusals = &Refusals::default();
+    let plugin = &Ipmi::default();
     let logins = call.known.values().filter_map(|port| {
-        let bmc = Bmc::of(settings, refusals, port, until);
+        let bmc = Bmc::of(settings, plugin, port, until);
         let address = bmc.addresses.first()?.clone();
         Some(async move { bmc.ask(&address, Order::Status).await })
     });
@@ -117,7 +124,7 @@ pub(super) fn check_privilege(call: &Call) -> Result<(), Fault> {
     }
 }
 
-async fn run(refusals: &Refusals, call: &Call) -> Result<CallResult, Fault> {
+async fn run(plugin: &Ipmi, call: &Call) -> Result<CallResult, Fault> {
     let until = Until::after(call.timeout_ms);
     if call.verb == Verb::Monitor {
         DECLARATION.all_right(&call.parameters)?;
@@ -131,7 +138,7 @@ async fn run(refusals: &Refusals, call: &Call) -> Result<CallResult, Fault> {
     check_targets(settings, &call.known)?;
     let bmc = |port: &str| Bmc {
         spares_logins: call.verb == Verb::Monitor,
-        ..Bmc::of(settings, refusals, port, until)
+        ..Bmc::of(settings, plugin, port, until)
     };
     let target = bmc(&call.port);
     match call.verb {
@@ -176,6 +183,7 @@ fn check_targets(settings: &Settings, known: &BTreeMap<String, String>) -> Resul
 struct Bmc<'a> {
     settings: &'a Settings,
     refusals: &'a Refusals,
+    accepted: &'a Accepted,
     /// A login that has just been refused is not repeated.
     spares_logins: bool,
     /// All addresses of this BMC.
@@ -184,10 +192,11 @@ struct Bmc<'a> {
 }
 
 impl<'a> Bmc<'a> {
-    fn of(settings: &'a Settings, refusals: &'a Refusals, port: &str, until: Until) -> Self {
+    fn of(settings: &'a Settings, plugin: &'a Ipmi, port: &str, until: Until) -> Self {
         Self {
             settings,
-            refusals,
+            refusals: &plugin.refusals,
+            accepted: &plugin.accepted,
             spares_logins: false,
             addresses: match settings.addresses.as_slice() {
                 [] => host_list(port),
@@ -326,9 +335,9 @@ impl<'a> Bmc<'a> {
     async fn log_in_and_ask(&self, address: &str, order: Order) -> Result<Power, Fault> {
         let (until, has_tool) = (self.until, tool::path().is_some());
         if !self.settings.is_native() {
-            return tool::ask(self.settings, address, order, until).await;
+            return tool::ask(self.settings, self.accepted, address, order, until).await;
         }
-        match native::ask(self.settings, address, order, until).await {
+        match native::ask(self.settings, self.accepted, address, order, until).await {
             Ok(power) => Ok(power),
             Err(fault) if fault.retry != Retry::OtherLogin => Err(fault),
             Err(fault) if !has_tool => Err(Fault::of_login(format!(
@@ -336,7 +345,7 @@ impl<'a> Bmc<'a> {
             ))),
             Err(fault) => {
                 tracing::debug!(address, "{fault}; trying ipmitool");
-                let answer = tool::ask(self.settings, address, order, until).await;
+                let answer = tool::ask(self.settings, self.accepted, address, order, until).await;
                 answer.map_err(|tool| tool.about(fault))
             }
         }

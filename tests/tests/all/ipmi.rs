@@ -223,6 +223,29 @@ async fn off_is_hard_and_seen() {
     assert!(said.contains("did not switch to Off"), "{said}");
 }
 
+#[test]
+#[ignore = "needs ipmi_sim"]
+fn time_outs_of_zero_leave_the_limit_to_the_action() {
+    let Some(bmc) = Bmc::start("time-outs of 0") else {
+        return;
+    };
+    fs::write(bmc.path("stuck"), "").unwrap();
+    let device = bmc.device(&[("power_timeout", "0"), ("login_timeout", "0")]);
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            let is_told = || !bmc.power_commands().is_empty();
+            Wait::USUAL.until("the order arrives", is_told);
+            // The machine takes its time, so that the first checks still find it on.
+            thread::sleep(Duration::from_secs(1));
+            fs::remove_file(bmc.path("stuck")).unwrap();
+            fs::write(bmc.path("next"), "0\n").unwrap();
+            fs::rename(bmc.path("next"), bmc.path("power")).unwrap();
+        });
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        assert_eq!(runtime.block_on(device.ask(Verb::Reboot)), CallResult::Done);
+    });
+}
+
 #[tokio::test]
 #[ignore = "needs ipmi_sim"]
 async fn who_may_not_is_told_why() {

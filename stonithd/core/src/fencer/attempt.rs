@@ -388,10 +388,14 @@ impl Fencer {
 
     /// Begins to ask for the status after an "off".
     fn verify(&mut self, now: Now, op: &mut Operation, device: &Device) {
-        op.allow_until(now.mono_ms.saturating_add(self.proof_ms(op, device)));
+        let proof_ms = self.proof_ms(op, device);
+        op.allow_until(now.mono_ms.saturating_add(proof_ms));
         let Some(level) = &mut op.level else { return };
-        let own = device.power_timeout_ms();
-        let limit_ms = own.unwrap_or(self.settings.verify_timeout_ms);
+        let limit_ms = match device.power_timeout_ms() {
+            None => self.settings.verify_timeout_ms,
+            Some(0) => proof_ms,
+            Some(own_ms) => own_ms,
+        };
         level.failed_checks = 0;
         level.stage = Stage::Verify {
             until_ms: now.mono_ms.saturating_add(limit_ms),

@@ -50,7 +50,7 @@ Needs an API token of the project with read and write permission. A read-only to
         parameter(
             &["power_timeout"],
             Kind::Time,
-            "How long a server may stay on after the cloud has cut its power",
+            "How long a server may stay on after the cloud has cut its power; 0 leaves the limit to the action",
         )
         .default("20s"),
     ],

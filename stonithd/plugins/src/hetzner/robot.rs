@@ -70,7 +70,7 @@ A server that has a power button in Robot and reports whether it runs is switche
         parameter(
             &["power_timeout"],
             Kind::Time,
-            "How long a server may take to obey its power button; in a reboot, it is reset after that",
+            "How long a server may take to obey its power button; in a reboot, it is reset after that; 0 leaves the limit to the action",
         )
         .default("30s"),
     ],
@@ -140,7 +140,7 @@ impl Robot {
         until: Until,
     ) -> Result<Server<'a>, Fault> {
         let given = DECLARATION.read(&call.parameters)?;
-        let timeout_ms = given.time_ms("power_timeout")?;
+        let timeout_ms = given.limit_ms("power_timeout")?;
         let base = given.text("api").unwrap_or_default();
         let mut servers = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
         let known = servers.entry((base.to_owned(), number.to_owned()));

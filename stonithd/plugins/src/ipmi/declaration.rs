@@ -22,7 +22,7 @@ A BMC belongs to one machine: a device with 'ip' is for one node, set in pcmk_ho
 
 A BMC loses power together with its machine and then does not answer: add a second level to the fencing-topology.
 
-IPMI 2.0 with cipher suite 3 needs no other program. For all other settings, and for a BMC that does not accept that suite, ipmitool is used if it is installed. A reboot is always off, a check that the machine is off, then on.",
+IPMI 2.0 with cipher suite 3 or 17 needs no other program. For all other settings, and for a BMC that accepts neither suite, ipmitool is used if it is installed. A reboot is always off, a check that the machine is off, then on.",
     proves: "that the node is off: the BMC reports it in a status check afterwards.",
     map: "the address of its BMC",
     alone: "a BMC loses power together with its machine and then does not answer",
@@ -96,13 +96,13 @@ IPMI 2.0 with cipher suite 3 needs no other program. For all other settings, and
         parameter(
             &["power_timeout"],
             Kind::Time,
-            "How long a machine may take to switch off or on",
+            "How long a machine may take to switch off or on; 0 leaves the limit to the action",
         )
         .default("20s"),
         parameter(
             &["login_timeout"],
             Kind::Time,
-            "How long the BMC may take over each answer",
+            "How long the BMC may take over each answer; 0 leaves the limit to the action",
         )
         .default("5s"),
         parameter(

@@ -1,4 +1,4 @@
-//! One order to a BMC with the crate ipmi-rs: IPMI 2.0 with cipher suite 3, in a session of its own.
+//! One order to a BMC with the crate ipmi-rs: IPMI 2.0 with cipher suite 3 or 17, in a session of its own.
 //!
 //! The crate blocks the calling thread, so each call has a thread of its own.
 
@@ -6,6 +6,7 @@ use super::{
     Order,
     session::{Failure, Link},
     settings::Settings,
+    suite::{Accepted, Suite},
 };
 use crate::{THREADS, Until, fault::Fault};
 use ipmi_rs::{
@@ -13,6 +14,7 @@ use ipmi_rs::{
     connection::{CompletionErrorCode, IpmiCommand, Message, NetFn},
 };
 use std::{
+    collections::VecDeque,
     convert::Infallible,
     io::ErrorKind,
     sync::{Arc, Weak},
@@ -32,7 +34,10 @@ const DOWN: u8 = 0;
 const UP: u8 = 1;
 const CYCLE: u8 = 0x02;
 
-/// How long a command is repeated while the BMC is busy, and the pause in between.
+/// How many logins may go unanswered.
+const LOGINS: u8 = 3;
+
+/// How long a login or a command is repeated while the BMC is busy, and the pause in between.
 const BUSY_MS: u64 = 10_000;
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -42,10 +47,17 @@ type Answer = Result<Power, Fault>;
 ///
 /// # Errors
 /// The reason, and whether `ipmitool` could do better.
-pub(super) async fn ask(settings: &Settings, address: &str, order: Order, until: Until) -> Answer {
+pub(super) async fn ask(
+    settings: &Settings,
+    accepted: &Accepted,
+    address: &str,
+    order: Order,
+    until: Until,
+) -> Answer {
+    let accepted = accepted.clone();
     in_thread(settings, address, until, move |caller, answer| {
         // The answer is sent before the session is closed. Its receiver may be gone by now.
-        match caller.log_in() {
+        match caller.log_in(&accepted) {
             Ok(mut ipmi) => {
                 let _ = answer.send(caller.carry_out(&mut ipmi, order));
                 ipmi.release().close();
@@ -108,16 +120,76 @@ impl Caller {
         greeted.map_err(|failure| Fault::passing(explain(settings, address, failure)))
     }
 
-    fn log_in(&self) -> Result<Ipmi<Link>, Fault> {
+    /// Logs in, and tries again for a while if the BMC has no free session. Some give that status for a suite that they lack.
+    fn log_in(&self, accepted: &Accepted) -> Result<Ipmi<Link>, Fault> {
         let (settings, address) = (&self.settings, &self.address);
-        let (link, has_version_2) = self.greet()?;
-        if has_version_2 == Some(false) {
-            return Err(Fault::lasting(format!(
-                "the BMC at {address} reports that it supports only IPMI 1.5: set lanplus=0, but only if you trust the network path"
-            )));
+        let limit = self.until.within(BUSY_MS);
+        loop {
+            let mut refusals = Vec::new();
+            if let Some(link) = self.try_suites(accepted, &mut refusals)? {
+                return Ok(Ipmi::new(link));
+            }
+            if !refusals.iter().any(|(_, f)| matches!(f, Failure::Full)) {
+                let explained = refusals.into_iter().map(|(suite, failure)| {
+                    let fault = explain(settings, address, failure);
+                    format!("{fault} (with cipher suite {suite})")
+                });
+                return Err(Fault::of_login(explained.collect::<Vec<_>>().join("; ")));
+            }
+            if limit.left() <= 2 * PAUSE {
+                return Err(explain(settings, address, Failure::Full));
+            }
+            sleep(PAUSE);
         }
-        let session = link.log_in(settings).map(Ipmi::new);
-        session.map_err(|failure| explain(settings, address, failure))
+    }
+
+    /// Logs in with the first suite for which the BMC opens a session. Until then no user is named, so nobody is locked out.
+    /// A login whose answer is lost is begun anew. `None`: every suite is among the refusals.
+    fn try_suites(
+        &self,
+        accepted: &Accepted,
+        refusals: &mut Vec<(Suite, Failure)>,
+    ) -> Result<Option<Link>, Fault> {
+        let (settings, address) = (&self.settings, &self.address);
+        let mut suites = VecDeque::from(accepted.to_try(settings, address));
+        let mut unanswered = 0;
+        while let Some(suite) = suites.pop_front() {
+            match self.link()?.open(suite, settings.level()) {
+                Ok(opened) => {
+                    accepted.note(settings, address, suite);
+                    match opened.log_in(settings) {
+                        Ok(link) => return Ok(Some(link)),
+                        Err(Failure::Silence) => suites.push_front(suite),
+                        Err(failure) => return Err(explain(settings, address, failure)),
+                    }
+                }
+                // Silence may be its way of refusing a suite.
+                Err(Failure::Silence) => suites.push_back(suite),
+                Err(failure @ Failure::Network(_)) => {
+                    return Err(explain(settings, address, failure));
+                }
+                Err(refusal) => {
+                    refusals.push((suite, refusal));
+                    continue;
+                }
+            }
+            unanswered += 1;
+            if unanswered == LOGINS {
+                return Err(explain(settings, address, Failure::Silence));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns a new link to a BMC that has IPMI 2.0, on which no late answer to an earlier login can arrive.
+    fn link(&self) -> Result<Link, Fault> {
+        match self.greet()? {
+            (_, Some(false)) => Err(Fault::lasting(format!(
+                "the BMC at {} reports that it supports only IPMI 1.5: set lanplus=0, but only if you trust the network path",
+                self.address
+            ))),
+            (link, _) => Ok(link),
+        }
     }
 
     fn carry_out(&self, ipmi: &mut Ipmi<Link>, order: Order) -> Answer {
@@ -232,9 +304,8 @@ fn explain(settings: &Settings, address: &str, failure: Failure) -> Fault {
         Failure::WrongKey => Fault::of_login(format!(
             "{bmc} accepts the password, but has another key Kg (see hexadecimal_kg)"
         )),
-        Failure::NoSuite => Fault::of_login(format!("{bmc} refuses cipher suite 3")),
         Failure::Weakened => Fault::of_login(format!(
-            "{bmc} offers less protection than cipher suite 3, so its answers could be forged"
+            "{bmc} offers less protection than was asked for, so its answers could be forged"
         )),
         Failure::Refused(status) => {
             Fault::of_login(format!("{bmc} refuses a session with status {status:#04x}"))

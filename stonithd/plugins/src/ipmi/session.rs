@@ -1,4 +1,4 @@
-//! The connection over which the crate ipmi-rs reaches a BMC: a session of IPMI 2.0 with cipher suite 3. It blocks the calling
+//! The connection over which the crate ipmi-rs reaches a BMC: a session of IPMI 2.0 with cipher suite 3 or 17. It blocks the calling
 //! thread. Sections are those of the IPMI specification, version 2.0.
 //!
 //! It replaces the crate's own `Rmcp`, which in version 0.6 logs in only as administrator and without a key Kg, accepts a session
@@ -9,7 +9,8 @@
 
 use super::{
     settings::Settings,
-    wire::{self, CHECK, Keys},
+    suite::Suite,
+    wire::{self, Keys},
 };
 use crate::{Until, secret::Secret};
 use ipmi_rs::{
@@ -24,10 +25,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Time-out of the first answer. It doubles whenever one is missed, up to `login_timeout`.
+/// The time after which a command is first repeated. It doubles with each repetition.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// How often a login is begun.
-const LOGINS: u8 = 3;
+/// The longest wait for the end of a session, for which no caller waits.
+const CLOSE_MS: u64 = 5_000;
 
 const CLOSE_SESSION: u8 = 0x3c;
 
@@ -36,12 +37,6 @@ const OPEN: u8 = 0x10;
 const RAKP_1: u8 = 0x12;
 const RAKP_3: u8 = 0x14;
 
-/// The algorithms of suite 3 for authentication, integrity and confidentiality (13.17): number 1 of each.
-const SUITE_3: [[u8; 8]; 3] = [
-    [0, 0, 0, 8, 1, 0, 0, 0],
-    [1, 0, 0, 8, 1, 0, 0, 0],
-    [2, 0, 0, 8, 1, 0, 0, 0],
-];
 /// In a role: look up the user by name alone, who may have a higher privilege than is asked for.
 const BY_NAME: u8 = 0x10;
 /// The status with which a login is given up (13.24): the integrity check is invalid.
@@ -58,8 +53,6 @@ pub(super) enum Failure {
     Rejected,
     /// It derives other keys from the same password.
     WrongKey,
-    /// It does not have cipher suite 3.
-    NoSuite,
     /// It has chosen other algorithms than were asked for.
     Weakened,
     /// It refuses the login with another status.
@@ -77,19 +70,27 @@ impl Failure {
     fn of_status(step: u8, status: u8) -> Self {
         match (step, status) {
             (_, 0x01 | 0x0b) => Self::Full,
-            (_, 0x04..=0x07 | 0x10 | 0x11) => Self::NoSuite,
-            // No user has been named yet, so it is the suite that lacks the privilege.
-            (OPEN, 0x09 | 0x0a) => Self::NoSuite,
             (RAKP_1 | RAKP_3, 0x09 | 0x0a | 0x0c | 0x0d | 0x0f) => Self::Rejected,
             _ => Self::Refused(status),
         }
     }
 }
 
+/// A session that a BMC has opened, in which no user has been named yet.
+pub(super) struct Opened {
+    link: Link,
+    suite: Suite,
+    /// Our id for the session, and the BMC's.
+    ours: [u8; 4],
+    theirs: [u8; 4],
+}
+
 /// The way to a BMC. Before the login it carries only what needs no session.
 pub(super) struct Link {
     socket: UdpSocket,
     patience: Duration,
+    /// How many requests were repeated and may still be answered twice.
+    repetitions: u8,
     /// How long it may take over one answer.
     timeout_ms: u64,
     until: Until,
@@ -115,9 +116,9 @@ impl IpmiConnection for Link {
     /// Repeats the request until it is answered.
     fn recv(&mut self) -> Result<Response, Failure> {
         let request = self.open.take().ok_or(Failure::Silence)?;
-        let limit = self.until.within(self.timeout_ms);
+        let mut limit = self.until.within(self.timeout_ms);
         loop {
-            let answer = self.wait(limit, |link, packet| {
+            let answer = self.wait(&mut limit, Some(self.patience), |link, packet| {
                 let bytes = match &link.keys {
                     Some(keys) => keys.open(packet)?,
                     None => wire::from_sessionless(packet)?.to_vec(),
@@ -129,6 +130,8 @@ impl IpmiConnection for Link {
                 None if limit.left().is_zero() => return Err(Failure::Silence),
                 None => self.transmit(&request)?,
             }
+            self.patience = self.patience.saturating_mul(2);
+            self.repetitions = self.repetitions.saturating_add(1);
         }
     }
 
@@ -155,6 +158,7 @@ impl Link {
         Ok(Self {
             socket,
             patience: PATIENCE,
+            repetitions: 0,
             timeout_ms: settings.login_timeout_ms,
             until,
             caller: Some(caller),
@@ -180,106 +184,32 @@ impl Link {
         Ok((ipmi.release(), has_version_2))
     }
 
-    /// Logs in. A login whose answer is lost is begun anew: a repeated step would get another random number.
-    pub(super) fn log_in(mut self, settings: &Settings) -> Result<Self, Failure> {
-        let mut logins = 1;
-        loop {
-            match self.login(settings) {
-                // One that has fallen silent altogether gets no further login.
-                Err(Failure::Silence) if logins < LOGINS => self = self.greet(settings.level())?.0,
-                keys => {
-                    self.keys = Some(keys?);
-                    return Ok(self);
-                }
-            }
-            logins += 1;
-        }
-    }
-
-    fn login(&mut self, settings: &Settings) -> Result<Keys, Failure> {
+    /// Asks for a session with this suite (13.17).
+    pub(super) fn open(mut self, suite: Suite, level: PrivilegeLevel) -> Result<Opened, Failure> {
         let ours = rand::random_range(1..=u32::MAX).to_le_bytes();
-        let request = [
-            &[u8::from(settings.level()), 0, 0],
-            &ours[..],
-            SUITE_3.as_flattened(),
-        ]
-        .concat();
+        let mut request = [&[u8::from(level), 0, 0], &ours[..]].concat();
+        for (kind, algorithm) in (0..).zip(suite.algorithms()) {
+            request.extend([kind, 0, 0, 8, algorithm, 0, 0, 0]);
+        }
         let (theirs, chosen) = self.step(OPEN, &request, ours, |rest| {
             let (theirs, chosen) = rest.split_first_chunk::<4>()?;
             let algorithm = |at: usize| chosen.get(8 * at + 4).map(|number| number & 0x3f);
             Some((*theirs, [algorithm(0)?, algorithm(1)?, algorithm(2)?]))
         })?;
-        let challenged = match chosen == SUITE_3.map(|algorithm| algorithm[4]) {
-            true => self.challenge(settings, ours, theirs),
-            false => Err(Failure::Weakened),
+        let opened = Opened {
+            link: self,
+            suite,
+            ours,
+            theirs,
         };
-        match challenged {
-            Ok(challenge) => self.prove(challenge, ours, theirs),
-            Err(failure) => {
-                let given_up = [&[0, GIVEN_UP, 0, 0], &theirs[..]].concat();
-                let _ = self.socket.send(&wire::login(RAKP_3, &given_up));
-                Err(failure)
-            }
-        }
-    }
-
-    /// RAKP messages 1 and 2: the BMC shows that it knows the password (13.31).
-    fn challenge(
-        &mut self,
-        settings: &Settings,
-        ours: [u8; 4],
-        theirs: [u8; 4],
-    ) -> Result<Challenge, Failure> {
-        let password = settings.password.as_ref().map_or("", Secret::reveal);
-        let (password, name) = (password.as_bytes(), settings.user.as_bytes());
-        let role = match settings.level() {
-            highest @ PrivilegeLevel::Administrator => u8::from(highest),
-            lower => BY_NAME | u8::from(lower),
-        };
-        let length = name.len() as u8;
-        let mut random = [0; 16];
-        getrandom::getrandom(&mut random).map_err(io::Error::from)?;
-        let request = [&[0; 3], &theirs[..], &random, &[role, 0, 0, length], name].concat();
-        let read = |rest: &[u8]| rest.first_chunk::<52>().copied();
-        let answer = self.step(RAKP_1, &request, ours, read)?;
-        let (their_random, machine, check) = (&answer[..16], &answer[16..32], &answer[32..]);
-        let user = [&[role, length], name].concat();
-        let signed: [&[u8]; 6] = [&ours, &theirs, &random, their_random, machine, &user];
-        if !wire::is_signed(check, password, &signed) {
-            return Err(Failure::Rejected);
-        }
-        let key = settings.kg.as_ref().map_or(password, |key| &key.0);
-        Ok(Challenge {
-            proof: wire::sign(password, &[their_random, &ours, &user]),
-            session_key: wire::sign(key, &[&random, their_random, &user]),
-            to_be_signed: [&random[..], &theirs, machine].concat(),
-        })
-    }
-
-    /// RAKP messages 3 and 4: we show the same, and the BMC that it has the session's key.
-    fn prove(
-        &mut self,
-        challenge: Challenge,
-        ours: [u8; 4],
-        theirs: [u8; 4],
-    ) -> Result<Keys, Failure> {
-        let mut keys = Keys::new(ours, theirs, &challenge.session_key);
-        let request = [&[0; 3], &theirs[..], &challenge.proof].concat();
-        let read = |rest: &[u8]| rest.first_chunk::<CHECK>().copied();
-        let check = self.step(RAKP_3, &request, ours, read);
-        if matches!(check, Err(Failure::Silence)) {
-            // Perhaps only the answer was lost.
-            let close = wire::request(&closing(&keys), 0);
-            let close = keys.seal(&close);
-            let _ = self.socket.send(&close);
-        }
-        match wire::is_signed(&check?, &challenge.session_key, &[&challenge.to_be_signed]) {
-            true => Ok(keys),
-            false => Err(Failure::WrongKey),
+        match chosen == suite.algorithms() {
+            true => Ok(opened),
+            false => Err(opened.give_up(Failure::Weakened)),
         }
     }
 
     /// One step of the login. Each request begins with a tag; each answer with that tag, a status, and our id of the session.
+    /// OpenBMC refuses with the tag 0. A step is never repeated, because the BMC would choose another random number.
     fn step<T>(
         &mut self,
         kind: u8,
@@ -290,14 +220,15 @@ impl Link {
         let tag = self.next_number();
         let packet = wire::login(kind, &[&[tag], request].concat());
         let read = |_: &Self, packet: &[u8]| match wire::payload(kind + 1, packet)? {
-            [of, ..] if *of != tag => None,
-            [_, 0, _, _, rest @ ..] => read(rest.strip_prefix(&ours)?).map(Ok),
-            [_, status @ 1..=u8::MAX, ..] => Some(Err(Failure::of_status(kind, *status))),
+            [of, 0, _, _, rest @ ..] if *of == tag => read(rest.strip_prefix(&ours)?).map(Ok),
+            [of, status @ 1..=u8::MAX, ..] if [tag, 0].contains(of) => {
+                Some(Err(Failure::of_status(kind, *status)))
+            }
             _ => None,
         };
-        let limit = self.until.within(self.timeout_ms);
+        let mut limit = self.until.within(self.timeout_ms);
         self.socket.send(&packet)?;
-        let answer = self.wait(limit, read)?;
+        let answer = self.wait(&mut limit, None, read)?;
         answer.unwrap_or(Err(Failure::Silence))
     }
 
@@ -306,7 +237,7 @@ impl Link {
         let Some(request) = self.keys.as_ref().map(closing) else {
             return;
         };
-        (self.until, self.caller) = (Until::after(self.timeout_ms), None);
+        (self.until, self.caller) = (Until::after(self.timeout_ms.min(CLOSE_MS)), None);
         if let Err(failure) = self.begin(request).and_then(|()| self.recv()) {
             tracing::debug!("a BMC did not close a session, which will time out: {failure:?}");
         }
@@ -333,19 +264,20 @@ impl Link {
         Ok(())
     }
 
-    /// Waits for a packet that `read` accepts. `None`: it has not come so far.
+    /// Waits for a packet that `read` accepts, until the limit or the end of its patience. `None`: it has not come so far.
+    /// The time that a slow BMC spends on our repetitions of earlier requests does not count towards the limit.
     fn wait<T>(
         &mut self,
-        limit: Until,
+        limit: &mut Until,
+        patience: Option<Duration>,
         read: impl Fn(&Self, &[u8]) -> Option<T>,
     ) -> Result<Option<T>, Failure> {
         use ErrorKind::{Interrupted, TimedOut, WouldBlock};
-        let end = Instant::now() + self.patience.min(limit.left());
+        let (begun, patience) = (Instant::now(), patience.unwrap_or(Duration::MAX));
         let mut buffer = [0; 1024];
         loop {
-            let left = end.saturating_duration_since(Instant::now());
+            let left = limit.left().min(patience.saturating_sub(begun.elapsed()));
             if left.is_zero() {
-                self.patience = self.patience.saturating_mul(2);
                 return Ok(None);
             }
             self.socket.set_read_timeout(Some(left))?;
@@ -353,6 +285,9 @@ impl Link {
                 Ok(length) => {
                     if let Some(answer) = read(self, &buffer[..length]) {
                         return Ok(Some(answer));
+                    }
+                    if let Some(fewer) = self.repetitions.checked_sub(1) {
+                        (self.repetitions, *limit) = (fewer, self.until.within(self.timeout_ms));
                     }
                 }
                 Err(e) if matches!(e.kind(), WouldBlock | TimedOut | Interrupted) => {}
@@ -364,6 +299,72 @@ impl Link {
     fn next_number(&mut self) -> u8 {
         self.number = self.number.wrapping_add(1);
         self.number
+    }
+}
+
+impl Opened {
+    /// Logs in, and returns the link with the keys of the session.
+    pub(super) fn log_in(mut self, settings: &Settings) -> Result<Link, Failure> {
+        match self.challenge(settings) {
+            Ok(challenge) => self.prove(challenge),
+            Err(failure) => Err(self.give_up(failure)),
+        }
+    }
+
+    /// Frees the BMC's place for the session.
+    fn give_up(self, failure: Failure) -> Failure {
+        let given_up = [&[0, GIVEN_UP, 0, 0], &self.theirs[..]].concat();
+        let _ = self.link.socket.send(&wire::login(RAKP_3, &given_up));
+        failure
+    }
+
+    /// RAKP messages 1 and 2: the BMC shows that it knows the password (13.31).
+    fn challenge(&mut self, settings: &Settings) -> Result<Challenge, Failure> {
+        let (suite, ours, theirs) = (self.suite, self.ours, self.theirs);
+        let password = settings.password.as_ref().map_or("", Secret::reveal);
+        let (password, name) = (password.as_bytes(), settings.user.as_bytes());
+        let role = match settings.level() {
+            highest @ PrivilegeLevel::Administrator => u8::from(highest),
+            lower => BY_NAME | u8::from(lower),
+        };
+        let length = name.len() as u8;
+        let mut random = [0; 16];
+        getrandom::getrandom(&mut random).map_err(io::Error::from)?;
+        let request = [&[0; 3], &theirs[..], &random, &[role, 0, 0, length], name].concat();
+        let read = |rest: &[u8]| Some(rest.get(..32 + suite.signature_length())?.to_vec());
+        let answer = self.link.step(RAKP_1, &request, ours, read)?;
+        let (their_random, machine, check) = (&answer[..16], &answer[16..32], &answer[32..]);
+        let user = [&[role, length], name].concat();
+        let signed: [&[u8]; 6] = [&ours, &theirs, &random, their_random, machine, &user];
+        if !suite.is_signed(check, password, &signed) {
+            return Err(Failure::Rejected);
+        }
+        let key = settings.kg.as_ref().map_or(password, |key| &key.0);
+        Ok(Challenge {
+            proof: suite.sign(password, &[their_random, &ours, &user]),
+            session_key: suite.sign(key, &[&random, their_random, &user]),
+            to_be_signed: [&random[..], &theirs, machine].concat(),
+        })
+    }
+
+    /// RAKP messages 3 and 4: we show the same, and the BMC that it has the session's key.
+    fn prove(self, challenge: Challenge) -> Result<Link, Failure> {
+        let (mut link, suite) = (self.link, self.suite);
+        let mut keys = Keys::new(suite, self.ours, self.theirs, &challenge.session_key);
+        let request = [&[0; 3], &self.theirs[..], &challenge.proof].concat();
+        let read = |rest: &[u8]| Some(rest.get(..suite.check_length())?.to_vec());
+        let check = link.step(RAKP_3, &request, self.ours, read);
+        if matches!(check, Err(Failure::Silence)) {
+            // Perhaps only the answer was lost.
+            let close = wire::request(&closing(&keys), 0);
+            let close = keys.seal(&close);
+            let _ = link.socket.send(&close);
+        }
+        if !suite.is_signed(&check?, &challenge.session_key, &[&challenge.to_be_signed]) {
+            return Err(Failure::WrongKey);
+        }
+        link.keys = Some(keys);
+        Ok(link)
     }
 }
 

@@ -1,6 +1,6 @@
 //! The parameters of an IPMI device.
 
-use super::DECLARATION;
+use super::{DECLARATION, suite::Suite};
 use crate::{
     Until,
     fault::Fault,
@@ -76,8 +76,8 @@ impl Settings {
             bridge: own("target"),
             delay_ms: given.time_ms("delay")?,
             power_wait_ms: given.time_ms("power_wait")?,
-            power_timeout_ms: given.time_ms("power_timeout")?,
-            login_timeout_ms: given.time_ms("login_timeout")?,
+            power_timeout_ms: given.limit_ms("power_timeout")?,
+            login_timeout_ms: given.limit_ms("login_timeout")?,
         })
     }
 
@@ -94,7 +94,10 @@ impl Settings {
     pub(super) fn is_native(&self) -> bool {
         let password = self.password.as_ref().map_or("", Secret::reveal);
         self.lanplus
-            && self.cipher.as_ref().is_none_or(|c| c == "3")
+            && self
+                .cipher
+                .as_ref()
+                .is_none_or(|c| Suite::named(c).is_some())
             && self.bridge.is_none()
             && self.user.is_ascii()
             && self.user.len() <= LONGEST_NAME
@@ -155,14 +158,16 @@ mod tests {
     async fn what_needs_ipmitool() {
         for (name, value) in [
             ("lanplus", "0"),
-            ("cipher", "17"),
+            ("cipher", "8"),
             ("target", "0x24"),
             ("username", "somebody_with_a_long_name"),
             ("password", "more than twenty bytes"),
         ] {
             assert!(!read(&[(name, value)]).await.unwrap().is_native(), "{name}");
         }
-        assert!(read(&[("cipher", "3")]).await.unwrap().is_native());
+        for suite in ["3", "17"] {
+            assert!(read(&[("cipher", suite)]).await.unwrap().is_native());
+        }
     }
 
     #[test]

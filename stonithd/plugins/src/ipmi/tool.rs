@@ -1,6 +1,6 @@
 //! Fencing with the program `ipmitool`, which supports every login method. Passwords and keys are never passed as arguments.
 
-use super::{Order, native, settings::Settings};
+use super::{Order, native, settings::Settings, suite::Accepted};
 use crate::{
     Until,
     fault::{Fault, Retry},
@@ -21,12 +21,8 @@ const PLACES: &[&str] = &[
 /// Time-out for asking this machine's own BMC, which needs no network.
 const OWN: Duration = Duration::from_secs(5);
 
-/// The cipher suites that are tried if none is configured. Left to itself, ipmitool asks the BMC for a list, which takes ten
-/// seconds where that question is ignored.
-const SUITES: [&str; 2] = ["3", "17"];
-
-/// One run of ipmitool, which needs about ten answers, may take this many times `login_timeout`.
-const TIMEOUTS: u64 = 4;
+/// One run of ipmitool needs about this many answers, each of which may take `login_timeout`.
+const ANSWERS: u64 = 10;
 
 /// Returns the path of ipmitool, if it is installed.
 pub(super) fn path() -> Option<&'static Path> {
@@ -40,23 +36,32 @@ pub(super) fn path() -> Option<&'static Path> {
 /// The reason.
 pub(super) async fn ask(
     settings: &Settings,
+    accepted: &Accepted,
     address: &str,
     order: Order,
     until: Until,
 ) -> Result<Power, Fault> {
     let (word, wanted) = match order {
-        Order::Status | Order::Rehearse => return status(settings, address, until).await,
+        Order::Status | Order::Rehearse => return status(settings, accepted, address, until).await,
         Order::Switch(Power::Off) => ("off", Power::Off),
         Order::Switch(Power::On) => ("on", Power::On),
         Order::Cycle => ("cycle", Power::On),
     };
-    let complaint = match run(settings, address, &["chassis", "power", word], until).await {
+    let complaint = match run(
+        settings,
+        accepted,
+        address,
+        &["chassis", "power", word],
+        until,
+    )
+    .await
+    {
         Ok(_) => return Ok(wanted),
         Err(complaint) if complaint.is_refused_login() => return Err(complaint),
         Err(complaint) => complaint,
     };
     // Some BMCs report an error if the machine is already in the wanted state.
-    match status(settings, address, until).await {
+    match status(settings, accepted, address, until).await {
         Ok(power) if power == wanted => Ok(wanted),
         _ => Err(complaint),
     }
@@ -64,7 +69,15 @@ pub(super) async fn ask(
 
 /// Returns the system id that the BMC reports, in the format of `dmidecode`; `None` if it reports none.
 pub(super) async fn machine(settings: &Settings, address: &str, until: Until) -> Option<String> {
-    let said = run(settings, address, &["mc", "guid"], until).await.ok()?;
+    let said = run(
+        settings,
+        &Accepted::default(),
+        address,
+        &["mc", "guid"],
+        until,
+    )
+    .await
+    .ok()?;
     let lines = said.lines().filter_map(|line| line.split_once(':'));
     let mut values = lines.filter(|(name, _)| name.trim() == "System GUID");
     values.next().map(|(_, guid)| guid.trim().to_owned())
@@ -87,8 +100,20 @@ fn address(said: &str) -> Option<String> {
     (address != "0.0.0.0" && !address.is_empty()).then(|| address.to_owned())
 }
 
-async fn status(settings: &Settings, address: &str, until: Until) -> Result<Power, Fault> {
-    let said = run(settings, address, &["chassis", "power", "status"], until).await?;
+async fn status(
+    settings: &Settings,
+    accepted: &Accepted,
+    address: &str,
+    until: Until,
+) -> Result<Power, Fault> {
+    let said = run(
+        settings,
+        accepted,
+        address,
+        &["chassis", "power", "status"],
+        until,
+    )
+    .await?;
     match said.trim() {
         "Chassis Power is off" => Ok(Power::Off),
         "Chassis Power is on" => Ok(Power::On),
@@ -100,6 +125,7 @@ async fn status(settings: &Settings, address: &str, until: Until) -> Result<Powe
 
 async fn run(
     settings: &Settings,
+    accepted: &Accepted,
     address: &str,
     command: &[&str],
     until: Until,
@@ -107,7 +133,7 @@ async fn run(
     let tool = path().ok_or_else(|| Fault::lasting("ipmitool is not installed on this node, and this device needs it (cipher, target or lanplus=0)"))?;
     if settings.kg.as_ref().is_some_and(|key| key.0.contains(&0)) {
         return Err(Fault::lasting(
-            "ipmitool takes a hexadecimal_kg with the byte 00 only as an argument, which every user could read: use cipher suite 3, or another key",
+            "ipmitool takes a hexadecimal_kg with the byte 00 only as an argument, which every user could read: use cipher suite 3 or 17, or another key",
         ));
     }
     // ipmitool would take much longer to give up on a BMC that is dead.
@@ -116,8 +142,9 @@ async fn run(
         return run_once(tool, settings, address, command, until).await;
     }
     let mut complaint = String::new();
-    for suite in SUITES {
-        let cipher = Some(suite.to_owned());
+    // Left to itself, ipmitool asks the BMC for a list of suites, which takes long where that question is ignored.
+    for suite in accepted.to_try(settings, address) {
+        let cipher = Some(suite.to_string());
         let settings = Settings {
             cipher,
             ..settings.clone()
@@ -128,7 +155,7 @@ async fn run(
                 complaint =
                     format!("{fault} (with cipher suite {suite}; to try another, set cipher)");
             }
-            other => return other,
+            other => return other.inspect(|_| accepted.note(&settings, address, suite)),
         }
     }
     Err(Fault::of_login(complaint))
@@ -142,7 +169,7 @@ async fn run_once(
     until: Until,
 ) -> Result<String, Fault> {
     let password = settings.password.as_ref().map_or("", Secret::reveal);
-    let limit_ms = settings.login_timeout_ms.saturating_mul(TIMEOUTS);
+    let limit_ms = settings.login_timeout_ms.saturating_mul(ANSWERS);
     let limit = until.within(limit_ms).left();
     let mut program = program(tool, limit)
         .args(arguments(settings, address))
@@ -191,6 +218,9 @@ fn arguments(settings: &Settings, address: &str) -> Vec<String> {
     let mut all = vec![
         "-I", interface, "-H", address, "-p", &port, "-L", &privilege,
     ];
+    // It would otherwise repeat a step of the login after a second, which spoils the login.
+    let patience_s = settings.login_timeout_ms.div_ceil(1_000).to_string();
+    all.extend(["-N", &patience_s, "-R", "2"]);
     // The password is passed over a pipe that no other process can read.
     all.extend(["-f", "/dev/stdin", "-U", &settings.user]);
     let auth = settings.auth.as_ref().map(|auth| auth.to_uppercase());
@@ -250,7 +280,7 @@ mod tests {
         let all = arguments(&settings.unwrap(), "192.0.2.1").join(" ");
         assert_eq!(
             all,
-            "-I lanplus -H 192.0.2.1 -p 623 -L ADMINISTRATOR -f /dev/stdin -U admin -C 17 -A MD5 -K"
+            "-I lanplus -H 192.0.2.1 -p 623 -L ADMINISTRATOR -N 5 -R 2 -f /dev/stdin -U admin -C 17 -A MD5 -K"
         );
     }
 }

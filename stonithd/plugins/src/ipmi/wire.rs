@@ -1,15 +1,13 @@
-//! The packets of IPMI 2.0 over LAN (RMCP+) with cipher suite 3: HMAC-SHA1 for the login, HMAC-SHA1-96 and AES-CBC-128 afterwards.
-//! Sections are those of the IPMI specification, version 2.0.
+//! The packets of IPMI 2.0 over LAN (RMCP+). Sections are those of the IPMI specification, version 2.0.
 //!
 //! Nothing here does I/O, and whatever cannot be read or verified is `None`.
 
+use super::suite::Suite;
 use aes::{
     Aes128,
     cipher::{BlockDecryptMut, BlockEncryptMut, KeyIvInit},
 };
-use hmac::{Hmac, Mac};
 use ipmi_rs::connection::{Message, Response};
-use sha1::Sha1;
 
 /// The RMCP header of an IPMI packet (13.1.3).
 const RMCP: [u8; 4] = [0x06, 0x00, 0xff, 0x07];
@@ -23,9 +21,6 @@ const HEADER: usize = 12;
 const BMC: u8 = 0x20;
 const CONSOLE: u8 = 0x81;
 const BLOCK: usize = 16;
-
-/// Length of an integrity check, in bytes.
-pub(super) const CHECK: usize = 12;
 
 /// Encodes a request (13.8). Its response has the same `number`, modulo 64.
 pub(super) fn request(message: &Message, number: u8) -> Vec<u8> {
@@ -45,7 +40,7 @@ pub(super) fn response(request: &Message, number: u8, bytes: &[u8]) -> Option<Re
         .filter(|_| (function >> 2, answers >> 2, *command) == wanted)
 }
 
-fn checksum(bytes: &[u8]) -> u8 {
+pub(super) fn checksum(bytes: &[u8]) -> u8 {
     bytes.iter().fold(0, |sum, byte| sum.wrapping_sub(*byte))
 }
 
@@ -96,24 +91,9 @@ fn after_rmcp(packet: &[u8]) -> Option<&[u8]> {
     ([*version, *class] == [RMCP[0], RMCP[3]]).then_some(rest)
 }
 
-/// HMAC-SHA1 of the parts, one after the other.
-pub(super) fn sign(key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
-    mac(key, parts).map_or_else(Vec::new, |mac| mac.finalize().into_bytes().to_vec())
-}
-
-/// Whether `check` is the beginning of the signature.
-pub(super) fn is_signed(check: &[u8], key: &[u8], parts: &[&[u8]]) -> bool {
-    mac(key, parts).is_some_and(|mac| mac.verify_truncated_left(check).is_ok())
-}
-
-/// Never `None`: HMAC takes keys of any length.
-fn mac(key: &[u8], parts: &[&[u8]]) -> Option<Hmac<Sha1>> {
-    let mac = Hmac::<Sha1>::new_from_slice(key).ok()?;
-    Some(mac.chain_update(parts.concat()))
-}
-
 /// The ids and keys of a session.
 pub(super) struct Keys {
+    suite: Suite,
     /// Our id for the session, and the BMC's.
     ours: [u8; 4],
     pub(super) theirs: [u8; 4],
@@ -124,12 +104,13 @@ pub(super) struct Keys {
 
 impl Keys {
     /// Derives the keys from the session integrity key (13.32).
-    pub(super) fn new(ours: [u8; 4], theirs: [u8; 4], session_key: &[u8]) -> Self {
-        let second = sign(session_key, &[&[2; 20]]);
+    pub(super) fn new(suite: Suite, ours: [u8; 4], theirs: [u8; 4], session_key: &[u8]) -> Self {
+        let second = suite.sign(session_key, &[&[2; 20]]);
         Self {
+            suite,
             ours,
             theirs,
-            integrity: sign(session_key, &[&[1; 20]]),
+            integrity: suite.sign(session_key, &[&[1; 20]]),
             encryption: second.first_chunk().copied().unwrap_or_default(),
             sequence: 0,
         }
@@ -150,15 +131,16 @@ impl Keys {
         let mut packet = framed(PROTECTED, self.theirs, self.sequence, &payload);
         // Header and payload are multiples of four bytes, so the padding to the next one is always the same.
         packet.extend([0xff, 0xff, 2, RMCP[3]]);
-        let check = sign(&self.integrity, &[&packet[RMCP.len()..]]);
-        packet.extend(check.iter().take(CHECK));
+        let check = self.suite.sign(&self.integrity, &[&packet[RMCP.len()..]]);
+        packet.extend(check.iter().take(self.suite.check_length()));
         packet
     }
 
     /// Verifies and decrypts a packet of this session.
     pub(super) fn open(&self, packet: &[u8]) -> Option<Vec<u8>> {
-        let (signed, check) = after_rmcp(packet)?.split_last_chunk::<CHECK>()?;
-        if !is_signed(check, &self.integrity, &[signed]) || signed.get(2..6)? != self.ours {
+        let (suite, all) = (self.suite, after_rmcp(packet)?);
+        let (signed, check) = all.split_at(all.len().checked_sub(suite.check_length())?);
+        if !suite.is_signed(check, &self.integrity, &[signed]) || signed.get(2..6)? != self.ours {
             return None;
         }
         let (vector, text) = payload(PROTECTED, packet)?.split_first_chunk::<BLOCK>()?;
@@ -179,7 +161,7 @@ mod tests {
 
     #[test]
     fn a_packet_that_was_changed_or_cut_is_not_opened() {
-        let mut keys = Keys::new([7; 4], [7; 4], b"key");
+        let mut keys = Keys::new(Suite::Seventeen, [7; 4], [7; 4], b"key");
         let packet = keys.seal(b"a message of some length");
         assert_eq!(keys.open(&packet).unwrap(), b"a message of some length");
         for at in RMCP.len()..packet.len() {
@@ -188,7 +170,10 @@ mod tests {
             assert_eq!(keys.open(&changed), None, "{at}");
             assert_eq!(keys.open(&packet[..at]), None, "{at}");
         }
-        assert_eq!(Keys::new([8; 4], [7; 4], b"key").open(&packet), None);
+        assert_eq!(
+            Keys::new(Suite::Seventeen, [8; 4], [7; 4], b"key").open(&packet),
+            None
+        );
     }
 
     #[test]

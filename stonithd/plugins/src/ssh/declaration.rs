@@ -40,11 +40,11 @@ pcmk_host_map (\"node1:vm-1;node2:vm-2\") translates node names: into virtual ma
             Kind::Text,
             "More options for ssh: \"-o UserKnownHostsFile=/etc/systole/known_hosts -4\"; with StrictHostKeyChecking=no any machine that answers at the address could report \"off\"",
         ),
-        parameter(&["login_timeout"], Kind::Time, "How long connecting may take").default("5s"),
+        parameter(&["login_timeout"], Kind::Time, "How long connecting may take; 0 leaves the limit to the action").default("5s"),
         parameter(
             &["power_timeout"],
             Kind::Time,
-            "How long a machine may stay on, or a node may keep answering, after it was told to shut down",
+            "How long a machine may stay on, or a node may keep answering, after it was told to shut down; 0 leaves the limit to the action",
         )
         .default("20s"),
         parameter(
