@@ -1,4 +1,4 @@
-//! Tests our everyday agents (vip, ipvs, ping, health, failover addresses), with test networks and stand-ins for
+//! Tests our everyday agents (ipvs, ping, health, failover addresses), with test networks and stand-ins for
 //! missing programs.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "helpers of tests")]
 
@@ -10,7 +10,6 @@ use std::{
     io::{Read as _, Write as _},
     net::TcpListener,
     path::{Path, PathBuf},
-    process::Command,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -173,32 +172,6 @@ async fn the_example_is_accepted() {
         kinds.push(kind.to_owned());
     }
     assert_eq!(kinds, ["ipvs", "vip", "ping", "health"]);
-}
-
-/// Simulates a network of three machines. Needs no root, but a kernel that allows user network namespaces.
-#[test]
-#[ignore = "needs namespaces and iproute2"]
-fn an_address_moves_and_is_announced() {
-    let scratch = TempDir::new().unwrap();
-    let apart = |words: &[&str]| {
-        let mut command = Command::new("unshare");
-        command
-            .args(["--user", "--map-root-user", "--net"])
-            .args(words);
-        command
-            .env_clear()
-            .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
-            .env("HA_RSCTMP", scratch.path());
-        command.output()
-    };
-    if !apart(&["ip", "link"]).is_ok_and(|o| o.status.success()) {
-        println!("skipped: user network namespaces are not allowed here, or iproute2 is missing");
-        return;
-    }
-    let script = here("tests/vip.sh").display().to_string();
-    let agent = here("../agents/ocf/systole/vip").display().to_string();
-    let output = apart(&["sh", &script, &agent]).unwrap();
-    assert!(output.status.success(), "{output:?}");
 }
 
 /// Two local servers on one port.

@@ -52,4 +52,5 @@ mod tools;
 mod two_nodes;
 mod units;
 mod unrelated;
+mod vip;
 mod xml_output;

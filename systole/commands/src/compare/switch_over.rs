@@ -115,8 +115,9 @@ fn is_held(parameters: &Parameters) -> bool {
     let own = cib::addresses::in_parameters(Agent::named(config::ADDRESS_AGENT), parameters);
     let nic = parameters.get("nic").map_or("", String::as_str);
     let all = ifaddrs::getifaddrs().into_iter().flatten();
-    // An address with a label is listed as `eth0:label`.
-    let on_it = all.filter(|it| nic.is_empty() || it.interface_name.split(':').next() == Some(nic));
+    // An interface may have several names, and an address with a label is listed as `eth0:label`.
+    let index = |name: &str| if_::if_nametoindex(name.split(':').next()?).ok();
+    let on_it = all.filter(|it| nic.is_empty() || index(&it.interface_name) == index(nic));
     on_it.filter_map(|it| it.address).any(|it| {
         let v4 = it.as_sockaddr_in().map(|it| IpAddr::from(it.ip()));
         let v6 = it.as_sockaddr_in6().map(|it| IpAddr::from(it.ip()));

@@ -31,9 +31,9 @@ until_true() {
 }
 
 # A machine exists as long as a process holds its network namespace.
-unshare --net sleep 60 &
+unshare --net sleep 600 &
 neighbour=$!
-unshare --net sleep 60 &
+unshare --net sleep 600 &
 other=$!
 trap 'kill $neighbour $other' EXIT
 
@@ -150,6 +150,44 @@ has() { ip -o address show dev net1 | grep -q "$1"; }
 	expect 7 '' monitor
 	has 192.0.2.251 && ! has 192.0.2.3/ && ! has ::9/ || fail "$(ip address show dev net1)"
 ) || exit
+
+# An interface is found under another of its names, and IPaddr2's label, lifetime and dotted mask are taken.
+ip link property add dev net1 altname a-long-name-of-net1 || fail 'the kernel has no alternative names'
+(
+	export OCF_RESKEY_nic=a-long-name-of-net1 OCF_RESKEY_iflabel=web OCF_RESKEY_preferred_lft=0
+	for place in '192.0.2.7 255.255.255.128 192.0.2.7/25.*net1:web' '2001:db8::7 64 ::7/64.*deprecated'; do
+		set -f -- $place
+		export OCF_RESKEY_ip="$1" OCF_RESKEY_cidr_netmask="$2"
+		expect 0 '' start
+		has "$3" || fail "$(ip address show dev net1)"
+		expect 0 '' monitor
+		expect 0 '' stop
+		! has " $1/" || fail "$1 is left after its stop"
+	done
+	export OCF_RESKEY_ip=192.0.2.7 OCF_RESKEY_nic=net1:old OCF_RESKEY_iflabel= OCF_RESKEY_cidr_netmask=24
+	OCF_RESKEY_cidr_netmask=255.0.255.0 expect 6 'cidr_netmask must be' start
+	expect 0 '' start
+	has '192.0.2.7/24.*net1:old' || fail "$(ip address show dev net1)"
+	expect 0 '' stop
+	! has 192.0.2.7/ || fail 'an address with a label is left after its stop'
+) || exit
+
+# An IPv6 address is announced as often as is configured, even if the kernel would not announce it.
+advertisements() { on $neighbour awk '/^Icmp6InNeighborAdv/ { print $2 }' /proc/net/dev_snmp6/net2; }
+is_announced_thrice() { [ "$(advertisements)" -ge $((before + 3)) ]; }
+export OCF_RESKEY_ip=2001:db8::8
+before=$(advertisements)
+OCF_RESKEY_options=nodad OCF_RESKEY_nodad=true OCF_RESKEY_arp_count=3 expect 0 '' start
+until_true is_announced_thrice
+expect 0 '' stop
+
+# An address that the kernel has given up for a duplicate is not running well.
+on $other ip address add 2001:db8::8/64 dev net3 nodad
+ip address add 2001:db8::8/64 dev net1
+until_true has '::8/64.*dadfailed'
+expect 1 'another machine had it' monitor
+expect 0 '' stop
+expect 7 '' monitor
 
 # Real servers have the address of the virtual service on lo, and do not announce it.
 export OCF_RESKEY_ip=192.0.2.1 OCF_RESKEY_nic=lo
