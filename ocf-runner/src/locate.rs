@@ -24,8 +24,8 @@ pub enum LocateError {
     /// The resource class is unknown.
     #[error("unknown resource class '{0}' (known: ocf, systemd, lsb, service){hint}", hint = instead(.0))]
     UnknownClass(String),
-    /// The name would lead outside the agents' directories.
-    #[error("'{0}' is not a valid name for an agent or provider")]
+    /// The name would lead outside the agents' directories, or no unit can have it.
+    #[error("'{0}' is not a valid name for an agent or provider{hint}", hint = instance_hint(.0))]
     BadName(String),
     /// An OCF agent without a provider.
     #[error("ocf agent '{0}' needs a provider")]
@@ -62,6 +62,13 @@ fn instead(class: &str) -> &'static str {
     }
 }
 
+fn instance_hint(name: &str) -> &'static str {
+    match is_template(&unit_name(name)) {
+        true => ": a template of systemd needs an instance after the @",
+        false => "",
+    }
+}
+
 /// Finds the agent of an action.
 pub(crate) fn agent(config: &Config, action: &Action) -> Result<Agent, LocateError> {
     // Of init scripts, the whole path may be given ("Pacemaker Explained", "Linux Standard Base").
@@ -73,10 +80,10 @@ pub(crate) fn agent(config: &Config, action: &Action) -> Result<Agent, LocateErr
     match action.class.as_str() {
         "ocf" => ocf(config, action),
         "lsb" => lsb(config, &action.kind),
-        "systemd" => Ok(Agent::Systemd(unit_name(&action.kind))),
+        "systemd" => unit(&action.kind),
         "service" => match lsb(config, &action.kind) {
             Ok(found) if !systemd::runs() => Ok(found),
-            _ => Ok(Agent::Systemd(unit_name(&action.kind))),
+            _ => unit(&action.kind),
         },
         other => Err(LocateError::UnknownClass(other.to_owned())),
     }
@@ -158,6 +165,28 @@ fn check_name(name: &str, is_path: bool) -> Result<(), LocateError> {
         true => Err(LocateError::BadName(name.to_owned())),
         false => Ok(()),
     }
+}
+
+/// Refuses the names that no unit can have (systemd.unit(5)): a template, a pattern, and one that is too long.
+/// systemctl escapes any other character, which makes four of each byte.
+fn unit(kind: &str) -> Result<Agent, LocateError> {
+    const LONGEST: usize = 255;
+    let name = unit_name(kind);
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || br":-_.\@".contains(byte);
+    let escaped = name.bytes().filter(|byte| !is_plain(byte)).count();
+    let is_bad = is_template(&name)
+        || name.starts_with('@')
+        || name.contains(['*', '?', '['])
+        || name.len() + 3 * escaped > LONGEST;
+    match is_bad {
+        true => Err(LocateError::BadName(kind.to_owned())),
+        false => Ok(Agent::Systemd(name)),
+    }
+}
+
+fn is_template(unit: &str) -> bool {
+    let stem = unit.rsplit_once('.').map_or(unit, |(stem, _)| stem);
+    matches!(stem.split_once('@'), Some((_, "")))
 }
 
 /// The full unit name. Without a known suffix, a name means a service (systemd.unit(5)).

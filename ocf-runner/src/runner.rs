@@ -249,12 +249,18 @@ impl Runner {
     }
 
     fn program(&self, action: &Action) -> Result<(Agent, Program), Box<Outcome>> {
-        let agent = self.locate(action).map_err(|e| {
-            Box::new(Outcome::not_run(
-                Status::NotInstalled,
-                OcfCode::ErrInstalled,
-                e.to_string(),
-            ))
+        let agent = self.locate(action).map_err(|error| {
+            Box::new(match error {
+                // Nothing can ever have run under such a name.
+                LocateError::BadName(_) if action.operation == "stop" => {
+                    Outcome::not_run(Status::Done, OcfCode::Success, "")
+                }
+                _ => Outcome::not_run(
+                    Status::NotInstalled,
+                    OcfCode::ErrInstalled,
+                    error.to_string(),
+                ),
+            })
         })?;
         let unsupported = || {
             let reason = format!("class {} has no '{}'", action.class, action.operation);

@@ -53,6 +53,10 @@ pub(crate) fn monitor_code(output: &str) -> (OcfCode, String) {
     match (load, active) {
         (_, "active" | "reloading" | "refreshing") => (OcfCode::Success, String::new()),
         _ if !value("Left").is_empty() => (OcfCode::ErrGeneric, format!("unit is {active}")),
+        (_, "deactivating") => (
+            OcfCode::ErrGeneric,
+            format!("unit has ended with the result '{}'", value("Result")),
+        ),
         ("not-found" | "bad-setting" | "error", _) => {
             (OcfCode::ErrInstalled, format!("unit is {load}"))
         }

@@ -25,7 +25,7 @@ ask() {
 # Asks for the state of the unit, or of the unit $1.
 look() {
 	ask show --property=LoadState,ActiveState,Type,Result,ExecMainStatus,DropInPaths,NeedDaemonReload,Job \
-		--property=ControlGroup,KillMode,ExecMainPID,ConsistsOf,BoundBy -- "${1:-$unit}"
+		--property=ControlGroup,KillMode,ExecMainPID,ConsistsOf,BoundBy,TriggeredBy,Requires,Wants,BindsTo -- "${1:-$unit}"
 }
 
 # Sets $value to the property $1 of the last answer.
@@ -88,6 +88,27 @@ drain() {
 	done
 }
 
+is_resource() {
+	[ -e "/run/systemd/system/$1.d/${drop_in##*/}" ]
+}
+
+# Sets $triggers to the units that can start this one and that its start opens, such as its socket. Left open, they would
+# start it again after it has moved. One that is a resource has a stop of its own.
+find_triggers() {
+	look
+	needed= triggers=
+	for kind in Requires Wants BindsTo; do
+		property $kind
+		needed="$needed $value"
+	done
+	property TriggeredBy
+	[ -n "$value" ] || return 0
+	needed=$(names "$needed")
+	for trigger in $(names "$value"); do
+		case "$needed " in *" $trigger "*) is_resource "$trigger" || triggers="$triggers $trigger" ;; esac
+	done
+}
+
 # systemd stops the units that are PartOf= this one or BindsTo= it, and theirs in turn, but does not wait for them.
 drain_parts() {
 	property ConsistsOf
@@ -97,7 +118,7 @@ drain_parts() {
 		case " $unit ${drained-} " in *" $part "*) continue ;; esac
 		drained="${drained-} $part"
 		# A part that is a resource has a stop of its own.
-		[ ! -e "/run/systemd/system/$part.d/${drop_in##*/}" ] || continue
+		! is_resource "$part" || continue
 		drain "$part"
 		drain_parts
 	done
@@ -143,12 +164,18 @@ adopt() {
 	(flock -w 60 9 && renew yes) 9</run/systemd/system >/dev/null 2>&1 &
 }
 
-# Waits until the unit is no longer starting or stopping.
+# Waits until the unit is no longer starting or stopping. One that stops without a job has lost its main process, and its
+# other processes get only a moment: they may stay for as long as TimeoutStopSec allows.
 settle() {
+	moments=
 	while :; do
 		look
 		case $said in
-		*ActiveState=activating*|*ActiveState=deactivating*) echo "the unit is still starting or stopping: $(state)" >&2 ;;
+		*ActiveState=activating*) echo "the unit is still starting or stopping: $(state)" >&2 ;;
+		*ActiveState=deactivating*)
+			echo "the unit is still starting or stopping: $(state)" >&2
+			has_job || moments=x$moments
+			[ "$moments" != xxx ] || return 0 ;;
 		*)
 			is_down && has_job || return 0
 			echo 'the unit is waiting for its turn to start' >&2 ;;
@@ -180,11 +207,13 @@ cluster_ends() {
 	has_job
 }
 
-# Runs a systemd job, and repeats it if somebody else's job for the unit cancelled it.
+# Runs the systemd job $1 for the other arguments and the unit, and repeats it if somebody else's job cancelled it.
 job() {
+	verb=$1
+	shift
 	while :; do
-		echo "waiting for systemd to $1 $unit" >&2
-		ask "$1" -- "$unit"
+		echo "waiting for systemd to $verb $unit" >&2
+		ask "$verb" -- "$@" "$unit"
 		case $said in
 		*' canceled.'*) echo "$said" >&2 ;;
 		*) return ;;
@@ -229,7 +258,8 @@ start)
 	case $said in
 	*ActiveState=inactive*Type=oneshot*|*Type=oneshot*ActiveState=inactive*)
 		echo 'the unit has finished and exited; as a resource it needs RemainAfterExit=yes' >&2 ;;
-	*ActiveState=inactive*|*ActiveState=failed*) echo "the unit ended as soon as it was started: $(state)" >&2 ;;
+	*ActiveState=inactive*|*ActiveState=failed*|*ActiveState=deactivating*)
+		echo "the unit ended as soon as it was started: $(state)" >&2 ;;
 	*) exit 0 ;;
 	esac
 	exit 1 ;;
@@ -243,8 +273,9 @@ stop)
 		(while sleep 1 && kill -0 $$; do cluster_ends && renew no && exit; done) >/dev/null 2>&1 &
 		trap 'kill $! 2>/dev/null' EXIT
 	fi
+	find_triggers
 	while :; do
-		job stop
+		job stop $triggers
 		why=$said why_code=$code
 		look
 		if is_down; then

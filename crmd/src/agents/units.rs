@@ -166,9 +166,10 @@ fn tell(signal: &Message, watched: &mut BTreeMap<String, Watched>, events: &Even
     }
 }
 
+/// A unit whose main process has failed may be "deactivating" for long. If somebody restarts it instead, the monitor waits for that.
 fn has_ended(signal: &Message) -> Option<bool> {
     let body = signal.body();
     let (_, changed, _): (&str, HashMap<&str, Variant<'_>>, Vec<&str>) = body.deserialize().ok()?;
     let state: &str = changed.get("ActiveState")?.try_into().ok()?;
-    Some(matches!(state, "inactive" | "failed"))
+    Some(matches!(state, "deactivating" | "inactive" | "failed"))
 }

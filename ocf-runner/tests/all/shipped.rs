@@ -399,7 +399,7 @@ async fn systemd_is_asked_until_it_answers() {
     assert_eq!(run(failed, "reload").await, (Status::Done, 1));
     let gone = "echo 'Unit not loaded.' >&2; exit 5";
     assert_eq!(run(gone, "stop").await, (Status::Done, 0));
-    let taken = "case $2$n in stop2) echo 'Job for it canceled.' >&2; exit 1 ;; esac; echo ActiveState=inactive";
+    let taken = "case $2$n in stop3) echo 'Job for it canceled.' >&2; exit 1 ;; esac; echo ActiveState=inactive";
     assert_eq!(run(taken, "stop").await, (Status::Done, 0));
     let ours = "echo ActiveState=inactive; echo DropInPaths=/run/systemd/system/u.service.d/50-systole.conf";
     let slow_reload = format!("case $2 in daemon-reload) sleep 60 ;; esac; {ours}");
@@ -414,6 +414,43 @@ async fn systemd_is_asked_until_it_answers() {
     assert_eq!(run(started_again, "stop").await, (Status::TimedOut, 1));
     let never = "echo LoadState=loaded; echo ActiveState=activating";
     assert_eq!(run(never, "monitor").await, (Status::TimedOut, 1));
+}
+
+#[tokio::test]
+async fn a_name_that_no_unit_can_have_is_not_installed_and_stops() {
+    let runner = Runner::new(Config {
+        systemctl: "/bin/false".into(),
+        ..Config::default()
+    });
+    let run = async |name: &str, operation: &str| {
+        let action = Action {
+            class: "systemd".to_owned(),
+            kind: name.to_owned(),
+            operation: operation.to_owned(),
+            timeout_ms: 20_000,
+            ..Action::default()
+        };
+        let outcome = runner.run(&action, |_, _| {}).await;
+        (outcome.status, outcome.rc)
+    };
+    let long = "ü".repeat(32);
+    for name in ["tunnel@", "tunnel@.socket", "@x", "web*", "a b", &long] {
+        assert_eq!(
+            run(name, "monitor").await,
+            (Status::NotInstalled, 5),
+            "{name}"
+        );
+        assert_eq!(
+            run(name, "start").await,
+            (Status::NotInstalled, 5),
+            "{name}"
+        );
+        assert_eq!(run(name, "stop").await, (Status::Done, 0), "{name}");
+    }
+    // A failing systemctl says nothing about a name that a unit can have.
+    for name in ["tunnel@büro", "tunnel@a@", r"srv-my\x2ddata.mount"] {
+        assert_eq!(run(name, "stop").await, (Status::Done, 1), "{name}");
+    }
 }
 
 #[tokio::test]

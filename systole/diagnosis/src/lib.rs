@@ -20,6 +20,7 @@ mod restarts;
 pub mod rolling;
 mod settled_state;
 pub mod status;
+pub mod triggers;
 pub mod verification;
 pub mod view;
 pub mod waiting;

@@ -298,6 +298,104 @@ fn units_work_as_people_write_them() {
     units.running_units_are_adopted_whatever_their_order();
 }
 
+impl Units {
+    fn is_active(&self, node: &str, unit: &str) -> bool {
+        self.0
+            .sh(node, &format!("systemctl -q is-active {unit}"))
+            .code
+            == Some(0)
+    }
+
+    /// `app` requires one socket, and knows nothing of the other.
+    fn a_stop_closes_the_socket_that_the_unit_needs(&self) {
+        self.install(
+            "app",
+            "[Unit]\nRequires=app.socket\nAfter=app.socket\n[Service]\nExecStart=/bin/sleep 4711\n",
+        );
+        for name in ["app", "other"] {
+            self.everywhere(&format!(
+                "printf '[Socket]\\nListenStream=/run/{name}.socket\\nService=app.service\\n' >/etc/systemd/system/{name}.socket"
+            ));
+        }
+        let node = NODES[0];
+        self.0.on(
+            node,
+            "systemctl daemon-reload && systemctl start other.socket",
+        );
+        assert_eq!(self.force("start", "app", "20s").code, Some(0));
+        assert!(self.is_active(node, "app.socket"));
+        for opened_by in ["the start", "a person"] {
+            assert_eq!(self.force("stop", "app", "20s").code, Some(0));
+            assert!(!self.is_active(node, "app.socket"), "{opened_by}");
+            assert!(self.is_active(node, "other.socket"), "{opened_by}");
+            self.0.on(node, "systemctl start app.socket");
+        }
+        self.0.on(node, "systemctl stop app.socket");
+    }
+
+    fn the_other_socket_is_named(&self) {
+        let add = "systole service add app --agent systemd:app --yes --hold 0 --force";
+        for command in [add, "systole compare", "systole status"] {
+            let said = self.0.sh(NODES[0], command).text;
+            assert!(
+                said.contains("systemctl stop other.socket"),
+                "{command}: {said}"
+            );
+            assert!(!said.contains("app.socket"), "{command}: {said}");
+        }
+    }
+
+    fn a_crash_counts_while_a_child_lingers(&self) {
+        let child =
+            "(trap \"\" TERM; while [ -e /run/hold ]; do sleep 0.1; done) & exec sleep 4711";
+        self.install(
+            "crashes",
+            &format!("[Service]\nExecStart=/bin/sh -c '{child}'\nTimeoutStopSec=infinity\n"),
+        );
+        self.everywhere("touch /run/hold");
+        self.0.configure(&unit("crashes", "20s").replace(
+            r#"interval="1s" timeout="20s""#,
+            r#"interval="1h" timeout="1h""#,
+        ));
+        self.rest();
+        let runs = |node: &&str| self.is_active(node, "crashes");
+        let home = NODES.into_iter().find(runs).unwrap();
+        self.0
+            .on(home, "kill -9 $(systemctl show --value -p MainPID crashes)");
+        eventually("the crash counts", || {
+            self.0
+                .on(NODES[0], "crm_mon -1rf")
+                .contains("ended with the result 'signal'")
+        });
+        assert_eq!(NODES.into_iter().find(runs), None);
+        self.everywhere("rm /run/hold");
+        self.rest();
+    }
+
+    fn a_template_gets_nobody_fenced(&self) {
+        self.install("tunnel@", "[Service]\nExecStart=/bin/sleep 4711\n");
+        self.0
+            .configure(r#"<primitive id="tunnel" class="systemd" type="tunnel@"/>"#);
+        let shown = self.rest();
+        assert!(shown.contains("Stopped (Not installed)"), "{shown}");
+    }
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_stop_means_stopped() {
+    let test = "stops of units";
+    let Some(hosts) = executable(test).and_then(|program| Hosts::boot(test, &program, &[])) else {
+        return;
+    };
+    hosts.form_cluster("units");
+    let units = Units(hosts);
+    units.a_stop_closes_the_socket_that_the_unit_needs();
+    units.the_other_socket_is_named();
+    units.a_crash_counts_while_a_child_lingers();
+    units.a_template_gets_nobody_fenced();
+}
+
 #[test]
 #[ignore = "needs a lab"]
 fn status_names_a_cluster_unit_that_will_not_start_at_boot() {

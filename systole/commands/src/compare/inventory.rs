@@ -13,7 +13,7 @@ use crate::{
 };
 use cib::Element;
 use client::{agents, time};
-use diagnosis::verification::data_loss;
+use diagnosis::{triggers, verification::data_loss};
 use ocf_agents::{
     postgresql::{self, Control},
     redis::Persistence,
@@ -116,6 +116,7 @@ impl Inventory {
             what,
             next,
         }));
+        taker.triggers(document);
         taker.finish()
     }
 
@@ -144,6 +145,7 @@ impl Inventory {
             }
             taker.validate(need, document, node);
         }
+        taker.triggers(document);
         Self {
             databases,
             ..taker.finish()
@@ -598,6 +600,18 @@ impl Taker {
                 next: format!("systemctl disable {name}"),
             });
         }
+    }
+
+    /// Names what else can start the units that have been noted.
+    fn triggers(&mut self, document: &Element) {
+        let is_noted = |unit: &str| self.items.contains_key(&(Kind::Unit, unit.to_owned()));
+        let found = triggers::find(&self.runner, &View::of(document, time::now_s()));
+        let found = found.into_iter().filter(|it| is_noted(&it.unit));
+        self.remarks.extend(found.map(|it| Remark {
+            fails: false,
+            what: it.what,
+            next: it.next,
+        }));
     }
 
     fn not_running(&mut self, need: &Need) {

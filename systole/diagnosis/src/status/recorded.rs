@@ -1,7 +1,7 @@
 //! What the status takes from the history and from files. Reading them may hang with a disk.
 
 use super::{FailedStart, Problem, boot, failed_starts, problems::problem};
-use crate::{drill::record, history};
+use crate::{drill::record, history, triggers};
 use cib::Element;
 use client::daemon::Daemon;
 use crmd_core::record::Record;
@@ -13,7 +13,7 @@ pub(super) struct Recorded {
     /// Configuration changes made before something failed.
     pub(super) revisions: Vec<Record>,
     pub(super) failed_starts: Vec<FailedStart>,
-    /// On failed drills, on a key that others can read, and on a unit that will not start at boot.
+    /// On failed drills, on a key that others can read, on a unit that will not start at boot, and on what can start a unit unasked.
     pub(super) notes: Vec<Problem>,
 }
 
@@ -34,7 +34,18 @@ impl Recorded {
                 format!("replace the key on all nodes, and run: {next}"),
             )
         }));
-        notes.extend(boot::note(&daemon.config().node.name));
+        let node = &daemon.config().node.name;
+        notes.extend(boot::note(node));
+        let triggers = triggers::find(&client::agents::runner(), &view);
+        notes.extend(triggers.into_iter().map(|it| {
+            problem(
+                format!("On {node}, {}.", it.what),
+                format!(
+                    "run there: {}; to look at all nodes: systole compare",
+                    it.next
+                ),
+            )
+        }));
         Self {
             revisions: history::before_failures(&mut daemon, &view),
             failed_starts: match is_limited {
