@@ -8,18 +8,22 @@ use cib::{
     store::{Finding, Store, StoreError},
 };
 use std::{path::Path, time::Duration};
-use tokio::sync::watch;
+use tokio::{sync::watch, task::JoinHandle, time::timeout};
 
 /// Changes within this time are written together.
 const GATHER: Duration = Duration::from_millis(200);
+
+/// How long a daemon that stops waits for the last write.
+const LAST_WRITE: Duration = Duration::from_millis(500);
 
 /// Pause after a failed attempt.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Receives new versions from the driver.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct CibFile {
     latest: watch::Sender<Option<Element>>,
+    writer: JoinHandle<()>,
 }
 
 impl CibFile {
@@ -27,8 +31,15 @@ impl CibFile {
     pub(crate) fn start(directory: &Path, work: Work, health: Health) -> Self {
         let (latest, changes) = watch::channel(None);
         set_damaged_aside(&Store::new(directory));
-        process::spawn(write_all(Store::new(directory), work, health, changes));
-        Self { latest }
+        let writer = process::spawn(write_all(Store::new(directory), work, health, changes));
+        Self { latest, writer }
+    }
+
+    /// Writes the last change without delay, because a backup of a stopped node reads this file.
+    pub(crate) async fn finish(self) {
+        drop(self.latest);
+        // A disk that hangs must not hold up the stop.
+        let _ = timeout(LAST_WRITE, self.writer).await;
     }
 
     /// Writes a changed configuration, without the status in the document.
@@ -72,7 +83,8 @@ async fn write_all(
     let file = store.document_path();
     let (mut last_error, mut repeats) = (String::new(), Repeats::default());
     while changes.changed().await.is_ok() {
-        tokio::time::sleep(GATHER).await;
+        // The daemon's stop ends this wait.
+        let _ = timeout(GATHER, async { while changes.changed().await.is_ok() {} }).await;
         let Some(document) = changes.borrow_and_update().clone() else {
             continue;
         };
@@ -133,6 +145,16 @@ fn without_status(mut document: Element) -> Element {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_change_just_before_the_stop_is_written() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = CibFile::start(dir.path(), Work::Tasks, Health::default());
+        file.changed(Element::parse(r#"<cib epoch="7"><configuration/></cib>"#).unwrap());
+        file.finish().await;
+        let written = std::fs::read_to_string(Store::new(dir.path()).document_path());
+        assert!(written.unwrap().contains(r#"epoch="7""#));
+    }
 
     #[test]
     fn drills_do_not_push_out_earlier_versions() {

@@ -131,6 +131,9 @@ impl Driver {
         loop {
             if let Some(ending) = self.ending.take() {
                 self.effects.raft.close();
+                if !matches!(ending, Ending::Broken(_)) {
+                    self.effects.cib_file.finish().await;
+                }
                 return (ending, queue);
             }
             let wait = clock::until(self.now().mono_ms, self.node.poll_timeout());
