@@ -6,8 +6,11 @@ use proto::join::{
     FinishRequest, InstallRequest, KeepAuthorityRequest, LookReply, LookRequest, PrepareReply,
     PrepareRequest, keys_client::KeysClient,
 };
-use std::{net::SocketAddr, time::Duration};
-use tokio::time::timeout;
+use std::{
+    net::SocketAddr,
+    time::{Duration, Instant},
+};
+use tokio::time::{sleep, timeout};
 use tonic::{Response, Status, transport::Channel};
 use transport::{
     config::Config,
@@ -15,6 +18,10 @@ use transport::{
     members::{List, Members},
     tls::{Connection, Connector, Target},
 };
+
+/// How long a member that is online is asked, and the pause between two attempts.
+const CATCH_UP: Duration = Duration::from_secs(5);
+const AGAIN: Duration = Duration::from_millis(100);
 
 /// A member that answers, as it was at the start of the command.
 pub(super) struct Node {
@@ -52,7 +59,14 @@ impl Node {
             connector: Connector::new(&config.identity_files().identity()?, &config.timing)?,
             config: config.clone(),
         };
-        let look = node.look().await?;
+        // A member that has just come online refuses a key that was renewed in its absence, until it has applied the log.
+        let until = Instant::now() + CATCH_UP;
+        let look = loop {
+            match node.look().await {
+                Err(_) if member.state == "online" && Instant::now() < until => sleep(AGAIN).await,
+                look => break look?,
+            }
+        };
         Ok(Self {
             in_use: node.connect().await?.peer,
             keys: keys_in(&serde_json::from_slice(&look.list)?, &node.name),
