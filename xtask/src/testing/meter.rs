@@ -4,8 +4,8 @@
 //! switched off are never waited for.
 
 use std::{
-    fs,
-    path::PathBuf,
+    fs, io,
+    path::{Path, PathBuf},
     process::{self, Command},
     sync::atomic::{AtomicU64, Ordering},
     thread,
@@ -55,11 +55,22 @@ impl Drop for Meter {
     fn drop(&mut self) {
         // A group is busy until its last process has ended, which may be just after the test.
         for _ in 0..20 {
-            if fs::remove_dir(&self.0).is_ok() {
+            if remove(&self.0).is_ok() {
                 return;
             }
             thread::sleep(Duration::from_millis(100));
         }
         println!("processes are left in {}", self.0.display());
     }
+}
+
+/// Removes a group together with those that the hosts of a test have made in it.
+fn remove(group: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(group)? {
+        let path = entry?.path();
+        if path.is_dir() {
+            remove(&path)?;
+        }
+    }
+    fs::remove_dir(group)
 }
