@@ -8,6 +8,7 @@ mod disks;
 mod keys;
 mod members;
 mod successors;
+mod takeover;
 
 pub(crate) use disks::Image;
 
@@ -40,10 +41,14 @@ pub(crate) enum Chore {
     Snapshot,
     /// That copy is put back.
     Rollback,
+    /// A member takes over from those that are off.
+    Takeover,
+    /// A person tries to use a node that a takeover has removed.
+    Meddle,
 }
 
 impl Chore {
-    pub(crate) const ALL: [Self; 8] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::Join,
         Self::Remove,
         Self::Depart,
@@ -52,6 +57,8 @@ impl Chore {
         Self::Renew,
         Self::Snapshot,
         Self::Rollback,
+        Self::Takeover,
+        Self::Meddle,
     ];
 
     /// Returns its word in a script.
@@ -65,6 +72,8 @@ impl Chore {
             Self::Renew => "renew",
             Self::Snapshot => "snapshot",
             Self::Rollback => "rollback",
+            Self::Takeover => "takeover",
+            Self::Meddle => "meddle",
         }
     }
 }
@@ -84,6 +93,8 @@ impl World<'_> {
                 Some(())
             }
             Chore::Rollback => self.roll_back(node),
+            Chore::Takeover => self.take_over(node),
+            Chore::Meddle => self.meddle_on(node),
         };
         let end = done.map_or("has failed", |()| "is done");
         self.note(Some(node), format_args!("CHORE {chore:?} {end}"));
@@ -109,6 +120,8 @@ impl World<'_> {
                 Chore::Reinstall => takes_changes && self.may_lose_disk(node),
                 // It is only the first step of a removal, so a script has to complete it.
                 Chore::Depart => false,
+                // Removed nodes must reach the survivor when they boot, which a storm does not ensure.
+                Chore::Takeover | Chore::Meddle => false,
                 Chore::Renew => self.is_quorate(node),
                 Chore::Snapshot => self.hosts.iter().all(|h| h.image.is_none()),
                 Chore::Rollback => self.is_rollback_covered(node),

@@ -278,12 +278,12 @@ impl World<'_> {
                 configuration: true,
                 ..
             } => host.save_briefing(),
+            Command::Sides(standing) => self.follow_standing(node, *standing),
             Command::Changed { .. }
             | Command::Transition(_)
             | Command::DistrustLog
             | Command::TrustLog
             | Command::Log { .. }
-            | Command::Sides(_)
             | Command::Alert(_) => {}
             other => unreachable!("the simulator cannot carry out {other:?}"),
         }
@@ -384,7 +384,7 @@ impl World<'_> {
     fn tell_commit(&mut self, node: usize, index: u64) {
         let host = &self.hosts[node];
         let (leads, term) = (
-            host.daemon.as_ref().is_some_and(|d| d.raft.leads()),
+            host.daemon.as_ref().is_some_and(|d| d.raft.leads()) && !host.is_taken_over,
             host.log().term,
         );
         if leads && self.universe.has_chores() && host.log().term_of(index) == Some(term) {

@@ -15,6 +15,7 @@ use crmd_core::{
     entry::Member,
     ids::{Incarnation, Life, NodeName, Now, RaftId, Term},
     journal::JournalRecord,
+    sides,
     v2::{Entry, Input},
 };
 use std::{
@@ -136,6 +137,10 @@ pub(crate) struct Host {
     pub store: Store,
     /// What it has taken along from another generation, on its disk.
     pub carried: Option<String>,
+    /// What it remembers of a takeover, on its disk.
+    pub sides: sides::Memory,
+    /// Whether a person's takeover has removed it, so that its log has parted from the cluster's for good.
+    pub is_taken_over: bool,
     /// The journal in the run directory.
     pub journal: Vec<JournalRecord>,
     /// Running agents.
@@ -190,6 +195,10 @@ pub(crate) struct Daemon {
     pub callers: BTreeMap<RaftId, (usize, RaftId)>,
     /// Since when it has had a quorum.
     pub keeps_up_since_ms: Option<u64>,
+    /// What the core has last said about its side of a takeover.
+    pub standing: sides::Standing,
+    /// Whether the next question to the other side is planned.
+    pub asks_sides: bool,
 }
 
 impl Host {
@@ -231,6 +240,8 @@ impl Host {
             daemon: None,
             store,
             carried: None,
+            sides: sides::Memory::default(),
+            is_taken_over: false,
             journal: Vec::new(),
             execs: BTreeMap::new(),
             active: BTreeMap::new(),

@@ -33,6 +33,7 @@ mod remotes;
 mod rng;
 mod run;
 pub mod scripts;
+mod sides;
 mod slow;
 mod stalls;
 mod trace;

@@ -113,7 +113,8 @@ impl World<'_> {
             version: "sim".to_owned(),
             member: host.member.clone(),
         };
-        let core = Node::create(identity, settings, host.now(now));
+        let mut core = Node::create(identity, settings, host.now(now));
+        core.recall_sides(host.sides.clone());
         let store = std::mem::take(&mut host.store);
         host.daemon = Some(Daemon {
             epoch,
@@ -134,6 +135,8 @@ impl World<'_> {
             greeted: vec![None; places],
             callers: BTreeMap::new(),
             keeps_up_since_ms: None,
+            standing: Default::default(),
+            asks_sides: false,
         });
         (host.heard_ms, host.woke_ms) = (now, now);
         let (incarnation, life) = (host.incarnation, host.life.number);

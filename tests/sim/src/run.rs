@@ -131,6 +131,9 @@ impl World<'_> {
             return took_ms;
         }
         self.clients = false;
+        if self.universe.has_chores() && self.violation.is_none() && self.rng.chance(300) {
+            self.lose_all_but_one();
+        }
         if self.violation.is_none() {
             self.tell(ActualEvent::Converged);
             self.pass(QUIET_MS);

@@ -107,6 +107,7 @@ impl World<'_> {
 
     /// Tells a node that a peer has refused its greeting.
     fn disown(&mut self, node: usize, peer: usize) {
+        self.exchange_sides(node, peer);
         if let Some(epoch) = self.hosts[node].epoch().filter(|_| self.hears(node, peer)) {
             let by = self.hosts[peer].name.clone();
             let input = Input::disowned(by);

@@ -55,6 +55,13 @@ pub(crate) enum Event {
         /// The message.
         parcel: Parcel,
     },
+    /// A run of a daemon asks the other side of a takeover.
+    AskSides {
+        /// The node.
+        node: usize,
+        /// Run of its daemon.
+        epoch: u64,
+    },
     /// An input for a run of a daemon.
     ForDaemon {
         /// The node.
@@ -500,6 +507,7 @@ impl<'a> World<'a> {
                     self.input(node, input);
                 }
             }
+            Event::AskSides { node, epoch } => self.ask_sides(node, epoch),
             Event::Closed { node, epoch, peer } => self.closed(node, epoch, peer),
             Event::Probe {
                 node,
@@ -562,6 +570,7 @@ fn lives_on(event: &Event) -> Option<usize> {
     match event {
         Event::Arrives { way, .. } => Some(way.to),
         Event::ForDaemon { node, .. }
+        | Event::AskSides { node, .. }
         | Event::Closed { node, .. }
         | Event::CoreDue { node, .. }
         | Event::RaftDue { node, .. }

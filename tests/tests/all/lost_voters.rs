@@ -571,6 +571,97 @@ fn removed_nodes_that_boot_give_way_and_rejoin_with_one_command() {
     assert!(cluster.on("gamma", advice).contains("unchanged"));
 }
 
+fn forget_the_pair(cluster: &Cluster) {
+    for node in PAIR {
+        let left = cluster
+            .lab
+            .sh("gamma", &format!("systole cluster leave --node {node}"));
+        assert!(
+            left.code == Some(0) && left.text.contains("a second time"),
+            "{}",
+            left.text
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn forgotten_nodes_that_boot_have_no_power_and_can_leave() {
+    let Some(cluster) = taken_over_by_gamma() else {
+        return;
+    };
+    forget_the_pair(&cluster);
+    for node in PAIR {
+        cluster.lab.must("on", &[node]);
+    }
+    for node in PAIR {
+        shows(&cluster, node, "systole status", "gamma has taken over");
+    }
+    shows(
+        &cluster,
+        "gamma",
+        "systole status",
+        "is running again, and starts nothing",
+    );
+    for command in [
+        "crm_attribute -n later -v yes",
+        "systole node standby alpha --yes",
+        "cibsecret set web password secret",
+        "systole cluster token",
+        "systole cluster renew-keys --ca",
+        "stonith_admin --reboot gamma",
+        "stonith_admin --confirm gamma",
+        "systole cluster leave --node gamma --force",
+        "systole cluster takeover --yes",
+    ] {
+        let ended = cluster.lab.sh("alpha", command);
+        assert!(
+            !matches!(ended.code, Some(0 | 2 | 64)),
+            "{command}: {}",
+            ended.text
+        );
+    }
+    for node in PAIR {
+        cluster.on(node, "systole cluster leave");
+    }
+    shows(
+        &cluster,
+        "gamma",
+        "crm_resource --locate -r web",
+        "running on: gamma",
+    );
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn forgotten_nodes_that_serve_already_are_reported_on_both_sides() {
+    let Some(cluster) = taken_over_by_gamma() else {
+        return;
+    };
+    forget_the_pair(&cluster);
+    cluster.lab.must("off", &["--keep", "gamma"]);
+    for node in PAIR {
+        cluster.lab.must("on", &[node]);
+    }
+    eventually("the removed nodes take a person's word", || {
+        cluster
+            .lab
+            .sh("alpha", "stonith_admin --confirm gamma")
+            .code
+            == Some(0)
+    });
+    shows(
+        &cluster,
+        "alpha",
+        "crm_resource --locate -r web",
+        "running on",
+    );
+    cluster.lab.must("on", &["gamma"]);
+    for node in ["alpha", "gamma"] {
+        shows(&cluster, node, "systole status", "may be running twice");
+    }
+}
+
 #[test]
 #[ignore = "needs a lab"]
 fn a_survivor_that_finds_the_removed_nodes_serving_joins_them() {

@@ -4,7 +4,7 @@
 //! necessary, and never enough: a start also needs a lease, and a fencing a reason.
 
 use super::{Facts, view_change::split_brain};
-use crate::ids::NodeName;
+use crate::{ids::NodeName, v2::Request};
 
 /// A reason why this node may not do everything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +40,7 @@ enum Act {
     Stand,
     TakeOver,
     Fence,
+    Change,
     RunOn,
 }
 
@@ -48,8 +49,8 @@ const TABLE: [(Restraint, &[Act]); 10] = {
     use {Act::*, Restraint::*};
     [
         (LifeEnded, &[Start, Lead, TakeOver, RunOn]),
-        (GivesWay, &[Start, Lead, TakeOver, Fence, RunOn]),
-        (MayGiveWay, &[Start, Lead, Fence]),
+        (GivesWay, &[Start, Lead, TakeOver, Fence, Change, RunOn]),
+        (MayGiveWay, &[Start, Lead, Fence, Change]),
         (AsksRemoved, &[Start, Lead]),
         (Refused, &[TakeOver]),
         (MayBeExcluded, &[Start, Lead]),
@@ -88,6 +89,17 @@ impl<'a> Permits<'a> {
     /// Whether it may fence on request, without a quorum.
     pub(crate) fn may_fence(self) -> bool {
         self.may(Act::Fence)
+    }
+
+    /// Whether it may carry out a request, or pass it on. A node that may change nothing can still take over, and its side can leave.
+    pub(crate) fn may_serve(self, request: &Request) -> bool {
+        let facts = self.0;
+        self.may(Act::Change)
+            || match request {
+                Request::RemoveMember { node } => !facts.sides.opposes(&facts.for_sides(), node),
+                Request::TakeOver { .. } | Request::Depart { .. } | Request::WaitIdle => true,
+                _ => false,
+            }
     }
 
     /// Whether it stops its resources at once, whatever `no-quorum-policy` says.

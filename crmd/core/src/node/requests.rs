@@ -132,6 +132,9 @@ impl Node {
                 self.local.out.reply(client, Response::Done);
             }
             request => {
+                if let Some(refusal) = self.local.facts.refusal_for_other_side(&request) {
+                    return self.local.out.reply(client, refusal);
+                }
                 match &request {
                     Request::ConfirmDown { target, origin }
                         if self.local.takes_word(target, origin) =>

@@ -23,6 +23,7 @@ impl Node {
             report: facts.sides.report(&seen),
             memory: facts.sides.memory(&seen),
             to_ask: removed.chain(members).cloned().collect(),
+            forgotten: facts.state.takeovers.forgotten().cloned().collect(),
         }
     }
 

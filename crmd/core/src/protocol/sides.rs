@@ -8,7 +8,7 @@ use crate::{
     ids::{Index, NodeName, RaftId},
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The header of an empty greeting that stands for [`Invite`](crate::v2::calls::ToMember::Invite) in release 0.5.0: the address, a
 /// space, and the token.
@@ -44,6 +44,9 @@ pub(crate) struct Notice {
     /// The survivors.
     pub(crate) kept: BTreeMap<NodeName, RaftId>,
     pub(crate) removed: BTreeMap<NodeName, RaftId>,
+    /// Those of the removed nodes that the survivors have forgotten, and for which they no longer give way.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) forgotten: BTreeSet<NodeName>,
     /// The removed node for which the survivors have given it up. That is final.
     pub(crate) given_up_for: Option<NodeName>,
 }
@@ -84,6 +87,8 @@ pub struct Standing {
     /// The nodes with which the shell exchanges reports again and again: those that a takeover has removed, and all members while
     /// this node gives way.
     pub to_ask: Vec<Member>,
+    /// The removed nodes that are no longer asked. The shell passes their reports on if they call.
+    pub forgotten: Vec<NodeName>,
 }
 
 /// Who is at the other end of a connection, according to its certificate.

@@ -149,6 +149,97 @@ fn a_removed_majority_neither_fences_nor_starts_and_remembers_that() {
 }
 
 #[test]
+fn a_side_that_gives_way_has_no_power_whatever_the_policy() {
+    let origin = || "root".to_owned();
+    for policy in ["stop", "freeze", "ignore"] {
+        let mut before = three();
+        before.ask(option("no-quorum-policy", policy));
+        let mut stage = booted(&before, &["b"]);
+        hear(&mut stage, "c", &json!({"own": of_c(None)}));
+        stage.pass(5_000);
+        let index = stage.index;
+        for request in [
+            option("maintenance-mode", "true"),
+            Request::MakeToken {
+                digest: "digest".to_owned(),
+                valid_s: 60,
+            },
+            Request::ConfirmDown {
+                target: "c".into(),
+                origin: origin(),
+            },
+            Request::RemoveMember { node: "c".into() },
+        ] {
+            stage.ask(request);
+            let answer = format!("{:?}", stage.answers.last());
+            assert!(
+                answer.contains("the other side of a takeover"),
+                "{policy}: {answer}"
+            );
+        }
+        stays_idle(&mut stage);
+        assert_eq!(stage.index, index, "{policy}");
+    }
+}
+
+#[test]
+fn the_removed_side_takes_over_only_from_a_survivor_that_is_silent() {
+    let mut stage = booted(&three(), &[]);
+    for _ in 0..30 {
+        hear(&mut stage, "c", &json!({"own": of_c(None), "serves": true}));
+        stage.pass(1_000);
+    }
+    take_over(&mut stage);
+    assert!(stage.took_over.is_empty());
+    stage.pass(5_000);
+    take_over(&mut stage);
+    assert_eq!(stage.took_over, [[2, 3].into()]);
+}
+
+#[test]
+fn a_survivor_that_has_given_way_cannot_forget_its_rivals() {
+    let mut stage = survivor();
+    hear(&mut stage, "b", &json!({"serves": true}));
+    for node in ["b", "c"] {
+        stage.ask(Request::RemoveMember { node: node.into() });
+        assert!(matches!(stage.answers.last(), Some(Response::Refused(_))));
+    }
+    stage.pass(10_000);
+    assert!(!runs(&stage));
+}
+
+#[test]
+fn forgotten_nodes_are_still_told_but_no_longer_believed() {
+    let mut stage = survivor();
+    for node in ["b", "c"] {
+        stage.ask(Request::RemoveMember { node: node.into() });
+    }
+    let told = json!(booted(&stage, &[]).node.side_report());
+    assert_eq!(told["own"]["removed"], json!({"b": 2, "c": 3}));
+    for _ in 0..4 {
+        hear(&mut stage, "b", &json!({"serves": true}));
+        stage.pass(2_000);
+    }
+    assert!(runs(&stage) && stage.node.sides_to_ask().is_empty());
+    assert!(concerns(&stage).contains("says that it serves"));
+}
+
+#[test]
+fn a_forgotten_side_gives_way_or_says_that_both_serve() {
+    let mut own = of_c(None);
+    own["forgotten"] = json!(["a", "b"]);
+    let mut idle = booted(&three(), &["b"]);
+    hear(&mut idle, "c", &json!({"own": own}));
+    stays_idle(&mut idle);
+    assert!(concerns(&idle).contains("on a: systole cluster leave"));
+
+    let mut serving = three();
+    hear(&mut serving, "c", &json!({"own": own}));
+    serving.pass(20_000);
+    assert!(runs(&serving) && concerns(&serving).contains("may be running twice"));
+}
+
+#[test]
 fn the_takeover_of_a_node_that_was_removed_here_means_nothing() {
     let mut before = three();
     before.heard.remove("c");

@@ -7,12 +7,16 @@ use super::{
     init::forget_everything,
     majority,
     output::say,
-    stop,
+    rejoin, stop,
     waiting::Active,
 };
 use crate::report::Report;
 use clap::Args;
-use crmd_core::{electorate::Majority, request::Request, view::MemberView};
+use crmd_core::{
+    electorate::Majority,
+    request::Request,
+    view::{Alone, MemberView},
+};
 use std::{
     net::{IpAddr, SocketAddr},
     path::Path,
@@ -56,6 +60,7 @@ impl Leave {
                 if !self.force {
                     is_not_undone(config, node).await?;
                 }
+                warn_of_forgetting(config, node);
                 remove(config, node, limit).await
             }
             _ => remove_self(config, path, limit, report).await,
@@ -78,6 +83,17 @@ async fn is_not_undone(config: &Config, node: &str) -> Result<(), Failure> {
     }
     Err(format!("'{node}' stays a member, because most members are away ({}), and could go on together without knowing of the \
          removal: start the others first; or make sure that {node} never starts again with its present disk, and add --force", away.join(", ")).into())
+}
+
+/// A survivor gives way only to the removed nodes that it remembers (safety.md, 21).
+fn warn_of_forgetting(config: &Config, node: &str) {
+    let removed = rejoin::memory(config).unwrap_or_default().removed;
+    if (removed.iter()).any(|it| it.member.node.eq_ignore_ascii_case(node)) {
+        eprintln!(
+            "warning: a takeover has removed '{node}'. If it boots where it cannot reach this side, it may start the services a second \
+             time, and once it is forgotten, this side no longer stops for that. Keep it off, or wipe its disk."
+        );
+    }
 }
 
 async fn remove(config: &Config, node: &str, limit: Duration) -> Result<(), Failure> {
@@ -165,6 +181,10 @@ async fn others(config: &Config) -> Vec<(String, SocketAddr)> {
         })
     };
     if let Ok(view) = call::state(config).await {
+        // The cluster has removed this node already, and those that were removed with it can record nothing.
+        if view.alone == Some(Alone::Disowned) {
+            return Vec::new();
+        }
         return view.members.into_iter().filter_map(seen).collect();
     }
     let saved = List::saved(config).ok().filter(|l| !l.members.is_empty());

@@ -108,7 +108,7 @@ impl Rejoin {
     }
 }
 
-fn memory(config: &Config) -> Result<Memory, Failure> {
+pub(super) fn memory(config: &Config) -> Result<Memory, Failure> {
     let file = config.paths.state_dir.join(MEMORY_FILE);
     match checked::read(&file).and_then(|json| Ok(serde_json::from_slice(&json)?)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Memory::default()),

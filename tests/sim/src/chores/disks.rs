@@ -13,6 +13,7 @@ use crate::{
 use crmd_core::{
     generation::{self, is_foreign},
     ids::Life,
+    sides::Memory,
     state::Replicated,
 };
 use std::{collections::BTreeSet, sync::Arc};
@@ -23,6 +24,7 @@ pub(crate) struct Image {
     pub store: Store,
     pub life: Life,
     carried: Option<String>,
+    sides: Memory,
     credentials: Credentials,
 }
 
@@ -33,6 +35,7 @@ impl World<'_> {
             store: host.log().clone(),
             life: host.life.clone(),
             carried: host.carried.clone(),
+            sides: host.sides.clone(),
             credentials: host.credentials.clone(),
         }));
     }
@@ -45,7 +48,7 @@ impl World<'_> {
         let host = &mut self.hosts[node];
         (host.store, host.life) = (image.store.clone(), image.life.clone());
         (host.carried, host.credentials) = (image.carried.clone(), image.credentials.clone());
-        host.is_restored = true;
+        (host.sides, host.is_restored) = (image.sides.clone(), true);
         Some(())
     }
 
@@ -59,6 +62,7 @@ impl World<'_> {
         host.replicas.clear();
         (host.store, host.life) = (Store::default(), Life::default());
         (host.carried, host.image, host.is_restored) = (None, None, false);
+        (host.sides, host.is_taken_over) = (Memory::default(), false);
         host.standing = Standing::Wiped;
     }
 

@@ -15,6 +15,7 @@
 //! | `reimage n1` | it boots with an empty disk and `corosync.conf`, and asks for its former place. If that fails for 30 s, it is switched off. |
 //! | `remove n1`, `renew n1` | this member is removed without being told; it gets a new key |
 //! | `depart n1` | it gets the consent to leave for good, and begins to stop the cluster. `remove` completes that. |
+//! | `takeover n3`, `meddle n1` | it takes over from the members that are off; a person tries to make this removed node change, fence and go on |
 //! | `expect done`, `expect refused` | the last join, departure, removal or renewal was completed, or was not |
 //! | `cut n1 n2`, `heal` | these reach only each other; all reach each other again |
 //! | `standby n1`, `online n1` | a node's standby begins or ends |

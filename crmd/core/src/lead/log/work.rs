@@ -179,6 +179,9 @@ impl Lead<'_> {
         if let Some(response) = self.c.work.answers.get(&origin.request_id).cloned() {
             return self.reply(&origin, response);
         }
+        if let Some(refusal) = self.local.facts.refusal_for_other_side(&request) {
+            return self.reply(&origin, refusal);
+        }
         self.c.work.accepted.insert(origin.request_id.clone());
         match request {
             Request::Cib(change) => self.change_for(origin, change, None),

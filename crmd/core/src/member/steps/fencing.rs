@@ -353,6 +353,7 @@ impl Local {
         self.facts.is_one_of_pair()
             && self.facts.pauses().pause_deadline().is_some()
             && self.fences_alone()
+            && self.facts.permits().may_fence()
     }
 
     /// Feeds the watchdog if that is due and allowed. A run of the daemon that has had no lease yet does not touch it: a

@@ -3,8 +3,10 @@
 use crate::{
     command::Severity,
     member::{Facts, Local, Restraint},
+    request::{RefusalKind, refused},
     sides::{Report, Speaker},
     status::HeldStatus,
+    v2::{Request, Response},
 };
 use cib::Element;
 
@@ -57,6 +59,17 @@ fn runs_something(status: &HeldStatus) -> bool {
 }
 
 impl Facts {
+    /// The refusal of a request, if this node's side has no power to serve it.
+    pub(crate) fn refusal_for_other_side(&self, request: &Request) -> Option<Response> {
+        (!self.permits().may_serve(request)).then(|| {
+            let text = format!(
+                "{} has no quorum and changes nothing, because the other side of a takeover goes on: see systole status",
+                self.me()
+            );
+            refused(RefusalKind::NoQuorum, text)
+        })
+    }
+
     fn follows_serving_coordinator(&self) -> bool {
         let coordinator = self.coordinator().filter(|n| self.membership.is_up(n));
         let beat = coordinator.and_then(|node| self.membership.peer(node)?.beat.as_ref());

@@ -129,8 +129,12 @@ impl Local {
     pub(crate) fn obstacle_to_takeover(&self) -> Option<String> {
         let facts = &self.facts;
         if let Some(node) = facts.sides.serving_node(&facts.for_sides()) {
+            let way_back = match facts.state.takeovers.get(node) {
+                Some(_) => "run 'systole cluster rejoin' here",
+                None => "bring this node back as 'systole status' says",
+            };
             return Some(format!(
-                "{node} is running and serves, so a takeover would switch off a live cluster: run 'systole cluster rejoin' here, \
+                "{node} is running and serves, so a takeover would switch off a live cluster: {way_back}, \
                  or stop the nodes of that side first"
             ));
         }

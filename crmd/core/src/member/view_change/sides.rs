@@ -3,7 +3,8 @@
 //! Their logs have parted for good, so one side *gives way*: it fences and starts nothing, and stops what it runs, until its nodes
 //! rejoin the other. That is the removed side, unless it serves already. Then the survivors give their takeover up, and say so.
 //!
-//! Must never believe a removed node in anything but that it serves, and only by the key that the log has for it.
+//! Must never believe a removed node in anything but that it serves, and only by the key that the log has for it. One that a person
+//! has had forgotten is still told that it is removed, but what it says only reaches the status.
 
 use crate::{
     ids::{Index, NodeName, RaftId},
@@ -26,17 +27,24 @@ const HEARD_MS: u64 = 5_000;
 /// The kind of the concern of the side that goes on.
 const TAKEOVER: &str = "takeover";
 
-/// The part of the replicated state that knows which nodes a takeover has removed, until each has returned or is forgotten.
+/// The advice if both sides serve, and neither will give way.
+const SWITCH_ONE_OFF: &str = "stop the cluster on one side now; then on each of its nodes: systole cluster leave, and join again";
+
+/// The part of the replicated state that knows which nodes a takeover has removed, until each has returned.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Takeovers {
     /// Where the last one is in the log.
     index: Index,
+    /// Those for which the survivors wait, and would give way.
     removed: BTreeMap<NodeName, Removed>,
+    /// Those that a person has had forgotten.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    forgotten: BTreeMap<NodeName, Removed>,
 }
 
 impl Takeovers {
     pub(crate) fn is_empty(&self) -> bool {
-        self.removed.is_empty()
+        self.removed.is_empty() && self.forgotten.is_empty()
     }
 
     pub(crate) fn get(&self, node: &str) -> Option<&Removed> {
@@ -50,6 +58,18 @@ impl Takeovers {
 
     pub(crate) fn removed(&self) -> impl Iterator<Item = &Removed> {
         self.removed.values()
+    }
+
+    pub(crate) fn forgotten(&self) -> impl Iterator<Item = &NodeName> {
+        self.forgotten.keys()
+    }
+
+    /// Returns whether the node was waited for.
+    fn forget(&mut self, node: &str) -> bool {
+        let removed = self.removed.remove_entry(node);
+        let was_awaited = removed.is_some();
+        self.forgotten.extend(removed);
+        was_awaited
     }
 }
 
@@ -72,12 +92,13 @@ impl Replicated {
                 self.takeovers.index = index;
             }
             Entry::MemberRemoved { node } if self.takeovers.ends(index, node) => {
-                return self.takeovers.removed.remove(node).is_some();
+                return self.takeovers.forget(node);
             }
             Entry::TakeoverForgotten { node } if !self.members.contains_key(node) => {
-                return self.takeovers.removed.remove(node).is_some();
+                return self.takeovers.forget(node);
             }
             Entry::MemberAdded(member) => {
+                self.takeovers.forgotten.remove(&member.node);
                 let former = self.takeovers.removed.remove(&member.node);
                 if former.is_some() && self.level() >= Level::FIVE {
                     self.lineage.note_replacement(&member.node);
@@ -99,7 +120,7 @@ pub(crate) struct Sides {
     gave_up: Option<(Index, NodeName)>,
     /// This side has run a resource, and has had a quorum ever since.
     serves: bool,
-    /// What each removed node has last said, and when.
+    /// What each node of the other side has last said, and when.
     answers: BTreeMap<NodeName, (Answer, u64)>,
     /// When this daemon began to ask the removed nodes. `None`: it need not wait for them.
     asks_since_ms: Option<u64>,
@@ -168,7 +189,15 @@ impl Sides {
     /// The removed node for which this side has given its takeover up.
     pub(crate) fn given_up_for(&self, seen: &Observed<'_>) -> Option<&NodeName> {
         let (index, node) = self.gave_up.as_ref()?;
-        (*index >= seen.takeovers.index && !seen.takeovers.is_empty()).then_some(node)
+        (*index >= seen.takeovers.index && !seen.takeovers.removed.is_empty()).then_some(node)
+    }
+
+    /// Whether a node belongs to the other side of a takeover.
+    pub(crate) fn opposes(&self, seen: &Observed<'_>, node: &str) -> bool {
+        seen.takeovers.get(node).is_some()
+            || self
+                .against(seen)
+                .is_some_and(|n| n.kept.contains_key(node))
     }
 
     /// Until when a survivor that has booted waits for the removed nodes to say that they give way, if it still does.
@@ -183,10 +212,11 @@ impl Sides {
         (seen.roster.ms() < until_ms).then_some(until_ms)
     }
 
-    /// A removed node that has just said that it serves.
+    /// A node of the other side that has just said that it serves.
     pub(crate) fn serving_node(&self, seen: &Observed<'_>) -> Option<&NodeName> {
-        let mut running = self.running(seen);
-        running.find_map(|(node, answer)| (answer == Answer::Serves).then_some(node))
+        self.heard_lately(seen).find_map(|(node, answer)| {
+            (answer == Answer::Serves && self.opposes(seen, node)).then_some(node)
+        })
     }
 
     /// A person has decided that this side goes on, or a coordinator has done the asking.
@@ -206,18 +236,27 @@ impl Sides {
 
     /// Takes what another node says. An older program says nothing.
     pub(crate) fn hear(&mut self, seen: &Observed<'_>, from: &Speaker, report: Report) {
+        let is_among = |nodes: &BTreeMap<NodeName, Removed>| {
+            (nodes.get(&from.node)).is_some_and(|r| r.keys.contains(&from.key))
+        };
         if from.is_member {
-            for notice in [report.own, report.heard].into_iter().flatten() {
-                self.hear_member(seen, notice);
+            for notice in [&report.own, &report.heard].into_iter().flatten() {
+                self.hear_member(seen, notice.clone());
             }
-        } else if (seen.takeovers.get(&from.node)).is_some_and(|r| r.keys.contains(&from.key)) {
+            if self.opposes(seen, &from.node) {
+                self.note_answer(seen, &from.node, &report);
+            }
+        } else if is_among(&seen.takeovers.removed) {
             self.hear_removed(seen, &from.node, &report);
+            self.note_answer(seen, &from.node, &report);
+        } else if is_among(&seen.takeovers.forgotten) {
+            self.note_answer(seen, &from.node, &report);
         }
     }
 
     fn hear_member(&mut self, seen: &Observed<'_>, notice: Notice) {
         if is_against(&notice, &seen.roster) {
-            let age = |notice: &Notice| (notice.index, notice.given_up_for.is_some());
+            let age = |n: &Notice| (n.index, n.given_up_for.is_some(), n.forgotten.len());
             if self
                 .against(seen)
                 .is_none_or(|known| age(known) <= age(&notice))
@@ -250,12 +289,17 @@ impl Sides {
         };
         let theirs = report.own.as_ref().filter(removes_us);
         let prevails = match theirs.filter(|theirs| theirs.given_up_for.is_none()) {
+            // A side that has forgotten this one will not give way.
+            Some(theirs) if !self.serves && theirs.forgotten.contains(seen.roster.me()) => true,
             Some(theirs) => rank(report.serves, theirs) > rank(self.serves, &own),
             None => report.serves,
         };
         if prevails && own.given_up_for.is_none() {
             self.gave_up = Some((own.index, from.clone()));
         }
+    }
+
+    fn note_answer(&mut self, seen: &Observed<'_>, from: &NodeName, report: &Report) {
         let is_heeded = |heard: &Notice| heard.given_up_for.is_none();
         let answer = if report.serves {
             Answer::Serves
@@ -286,14 +330,17 @@ impl Sides {
                 ),
             )
         } else {
-            let by = survivor(self.against(seen).filter(|_| self.is_heeded)?, &seen.roster)?;
+            let notice = self.against(seen).filter(|_| self.is_heeded)?;
+            let by = survivor(notice, &seen.roster)?;
+            let way_back = match notice.forgotten.contains(me) {
+                true => join_anew(me),
+                false => format!("on {by}: systole cluster rejoin {me}"),
+            };
             (
                 format!(
                     "{by} has taken over, and has removed {me} from the cluster: {me} fences and starts nothing"
                 ),
-                format!(
-                    "on {by}: systole cluster rejoin {me}; only if {by} is gone for good: systole cluster takeover"
-                ),
+                format!("{way_back}; only if {by} is gone for good: systole cluster takeover"),
             )
         };
         Some(finding(REJECTED, me, 0, what, next).hidden())
@@ -302,15 +349,25 @@ impl Sides {
     /// What the coordinator of the side that goes on tells of the other.
     pub(crate) fn concerns(&self, seen: &Observed<'_>) -> Vec<Finding> {
         let me = seen.roster.me();
-        let of_removed = self.running(seen).map(|(node, answer)| {
-            let (state, next) = match answer {
-                Answer::GivesWay => (
+        let Takeovers {
+            removed, forgotten, ..
+        } = seen.takeovers;
+        let running = (self.heard_lately(seen))
+            .filter(|(node, _)| removed.contains_key(*node) || forgotten.contains_key(*node));
+        let of_removed = running.map(|(node, answer)| {
+            let (state, next) = match (answer, seen.takeovers.get(node)) {
+                (Answer::GivesWay, Some(_)) => (
                     "starts nothing",
                     format!("on {me}: systole cluster rejoin {node}"),
                 ),
-                Answer::Undecided | Answer::Serves => (
+                (Answer::GivesWay, None) => ("starts nothing", join_anew(node)),
+                (Answer::Serves, None) => (
+                    "says that it serves: the resources may be running twice",
+                    SWITCH_ONE_OFF.to_owned(),
+                ),
+                (Answer::Undecided | Answer::Serves, _) => (
                     "may fence or start the resources a second time",
-                    format!("on {node}: systole cluster leave, then join again; or switch it off"),
+                    format!("{}; or switch it off", join_anew(node)),
                 ),
             };
             (
@@ -321,12 +378,17 @@ impl Sides {
         });
         let of_survivor = self.against(seen).and_then(|notice| {
             let by = survivor(notice, &seen.roster)?;
-            let state = match notice.given_up_for {
-                Some(_) => "It has given way, because this side serves",
-                None => "It may be running the resources too",
+            let rejoin = format!("on {by}: systole cluster rejoin");
+            let (state, next) = match notice.given_up_for {
+                Some(_) => ("It has given way, because this side serves", rejoin),
+                None if notice.forgotten.contains(me) => (
+                    "It has forgotten this side, and will not give way: the resources may be running twice",
+                    SWITCH_ONE_OFF.to_owned(),
+                ),
+                None => ("It may be running the resources too", rejoin),
             };
             let what = format!("{by} has removed the other nodes by a takeover, and has a cluster of its own. {state}");
-            Some((by, what, format!("on {by}: systole cluster rejoin")))
+            Some((by, what, next))
         });
         let all = of_removed.chain(of_survivor);
         all.map(|(node, what, next)| finding(TAKEOVER, node, CERTAIN_MS, what, next).hidden())
@@ -339,26 +401,30 @@ impl Sides {
     }
 
     fn own_notice(&self, seen: &Observed<'_>) -> Option<Notice> {
-        let (removed, members) = (&seen.takeovers.removed, seen.roster.members.iter());
-        let kept = members.filter(|(node, _)| !removed.contains_key(*node));
-        (!removed.is_empty()).then(|| Notice {
-            index: seen.takeovers.index,
+        let (takeovers, members) = (seen.takeovers, seen.roster.members.iter());
+        let kept = members.filter(|(node, _)| takeovers.get(node).is_none());
+        let removed = takeovers.removed.iter().chain(&takeovers.forgotten);
+        (!takeovers.is_empty()).then(|| Notice {
+            index: takeovers.index,
             kept: kept.map(|(n, m)| (n.clone(), m.member.raft_id)).collect(),
             removed: removed
-                .iter()
                 .map(|(n, r)| (n.clone(), r.member.raft_id))
                 .collect(),
+            forgotten: takeovers.forgotten().cloned().collect(),
             given_up_for: self.given_up_for(seen).cloned(),
         })
     }
 
-    /// The removed nodes that have just been heard.
-    fn running<'s>(&'s self, seen: &Observed<'_>) -> impl Iterator<Item = (&'s NodeName, Answer)> {
-        let recent = self.answers.iter().filter(|(node, (_, at_ms))| {
-            seen.roster.ms() < at_ms + HEARD_MS && seen.takeovers.get(node).is_some()
-        });
+    /// The nodes of the other side that have just been heard.
+    fn heard_lately(&self, seen: &Observed<'_>) -> impl Iterator<Item = (&NodeName, Answer)> {
+        let now_ms = seen.roster.ms();
+        let recent = (self.answers.iter()).filter(move |(_, (_, at_ms))| now_ms < at_ms + HEARD_MS);
         recent.map(|(node, (answer, _))| (node, *answer))
     }
+}
+
+fn join_anew(node: &str) -> String {
+    format!("on {node}: systole cluster leave, then join again")
 }
 
 /// Whether a takeover has removed this node's side, and this side still has one of its survivors as a member.
