@@ -69,7 +69,7 @@ fn both_versions_rejoin_an_upgraded_survivor_and_the_earlier_one_leaves() {
     };
     cluster.on("gamma", UPGRADE);
     take_over_and_rejoin(&cluster);
-    cluster.on("alpha", "systole cluster leave --yes");
+    cluster.on("alpha", "systole cluster leave");
     shows(&cluster, "gamma", "crm_mon -1", "2 nodes configured");
     shows(
         &cluster,
@@ -94,6 +94,6 @@ fn both_versions_rejoin_a_survivor_of_the_last_release_and_the_upgraded_one_leav
         return;
     };
     take_over_and_rejoin(&cluster);
-    cluster.on("beta", "systole cluster leave --yes");
+    cluster.on("beta", "systole cluster leave");
     shows(&cluster, "gamma", "crm_mon -1", "2 nodes configured");
 }
