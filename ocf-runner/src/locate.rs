@@ -167,15 +167,17 @@ fn check_name(name: &str, is_path: bool) -> Result<(), LocateError> {
     }
 }
 
-/// Refuses the names that no unit can have (systemd.unit(5)): a template, a pattern, and one that is too long.
+/// Refuses the names that no unit can have (systemd.unit(5)): a template, an instance of a type that has none, a pattern, and one that is too long.
 /// systemctl escapes any other character, which makes four of each byte.
 fn unit(kind: &str) -> Result<Agent, LocateError> {
     const LONGEST: usize = 255;
+    const WITH_INSTANCES: [&str; 5] = [".service", ".socket", ".target", ".timer", ".path"];
     let name = unit_name(kind);
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || br":-_.\@".contains(byte);
     let escaped = name.bytes().filter(|byte| !is_plain(byte)).count();
     let is_bad = is_template(&name)
         || name.starts_with('@')
+        || name.contains('@') && !WITH_INSTANCES.iter().any(|kind| name.ends_with(kind))
         || name.contains(['*', '?', '['])
         || name.len() + 3 * escaped > LONGEST;
     match is_bad {

@@ -25,7 +25,7 @@ ask() {
 # Asks for the state of the unit, or of the unit $1.
 look() {
 	ask show --property=LoadState,ActiveState,Type,Result,ExecMainStatus,DropInPaths,NeedDaemonReload,Job \
-		--property=ControlGroup,KillMode,ExecMainPID,ConsistsOf,BoundBy,TriggeredBy,Requires,Wants,BindsTo -- "${1:-$unit}"
+		--property=ControlGroup,KillMode,ExecMainPID,ConsistsOf,BoundBy,TriggeredBy,Triggers,Requires,Wants,BindsTo -- "${1:-$unit}"
 }
 
 # Sets $value to the property $1 of the last answer.
@@ -94,8 +94,14 @@ is_resource() {
 
 # Sets $triggers to the units that can start this one and that its start opens, such as its socket. Left open, they would
 # start it again after it has moved. One that is a resource has a stop of its own.
+# If this unit is itself a socket, $listeners is the service that it has started, which would go on accepting connections.
 find_triggers() {
 	look
+	listeners=
+	property Triggers
+	for listener in ${value:+$(names "$value")}; do
+		case $unit in *.socket) is_resource "$listener" || listeners="$listeners $listener" ;; esac
+	done
 	needed= triggers=
 	for kind in Requires Wants BindsTo; do
 		property $kind
@@ -107,6 +113,19 @@ find_triggers() {
 	for trigger in $(names "$value"); do
 		case "$needed " in *" $trigger "*) is_resource "$trigger" || triggers="$triggers $trigger" ;; esac
 	done
+}
+
+# Stops these units at once. In its usual order, systemd would keep a socket or a path unit open for the unit that needs it,
+# and during a shutdown for the cluster, which waits for this stop.
+close() {
+	[ $# = 0 ] || ask stop --job-mode=ignore-dependencies -- "$@"
+}
+
+# Prepares the stop for a shutdown. Returns whether it has closed the unit, for which an ordinary job would wait for ever.
+make_way() {
+	renew no
+	case $unit in *.socket|*.path) close "$unit" && return ;; esac
+	return 1
 }
 
 # systemd stops the units that are PartOf= this one or BindsTo= it, and theirs in turn, but does not wait for them.
@@ -207,13 +226,11 @@ cluster_ends() {
 	has_job
 }
 
-# Runs the systemd job $1 for the other arguments and the unit, and repeats it if somebody else's job cancelled it.
+# Runs a systemd job, and repeats it if somebody else's job for the unit cancelled it.
 job() {
-	verb=$1
-	shift
 	while :; do
-		echo "waiting for systemd to $verb $unit" >&2
-		ask "$verb" -- "$@" "$unit"
+		echo "waiting for systemd to $1 $unit" >&2
+		ask "$1" -- "$unit"
 		case $said in
 		*' canceled.'*) echo "$said" >&2 ;;
 		*) return ;;
@@ -267,19 +284,23 @@ stop)
 	rm -f "$drop_in"
 	# While systemd is stopping the cluster, it holds back the stop of a unit that it knows as the cluster's. Only then
 	# is a reload worth its time, which is seconds on a small machine. That may also begin just after this look.
+	is_closed=false
 	if cluster_ends; then
-		renew no
+		! make_way || is_closed=true
 	else
-		(while sleep 1 && kill -0 $$; do cluster_ends && renew no && exit; done) >/dev/null 2>&1 &
+		(while sleep 1 && kill -0 $$; do cluster_ends && { make_way; exit; }; done) >/dev/null 2>&1 &
 		trap 'kill $! 2>/dev/null' EXIT
 	fi
 	find_triggers
 	while :; do
-		job stop $triggers
+		close $triggers
+		if $is_closed; then close "$unit"; else job stop; fi
 		why=$said why_code=$code
 		look
 		if is_down; then
 			drain_parts
+			close $listeners
+			for listener in $listeners; do drain "$listener"; done
 			drain "$unit"
 			! is_down || exit 0
 		fi

@@ -434,7 +434,15 @@ async fn a_name_that_no_unit_can_have_is_not_installed_and_stops() {
         (outcome.status, outcome.rc)
     };
     let long = "ü".repeat(32);
-    for name in ["tunnel@", "tunnel@.socket", "@x", "web*", "a b", &long] {
+    for name in [
+        "tunnel@",
+        "tunnel@.socket",
+        "@x",
+        "x@y.mount",
+        "web*",
+        "a b",
+        &long,
+    ] {
         assert_eq!(
             run(name, "monitor").await,
             (Status::NotInstalled, 5),

@@ -58,7 +58,7 @@ fn unit_of(runner: &Runner, agent: &str) -> Option<String> {
 }
 
 const PROPERTIES: &str =
-    "--property=Id,ActiveState,UnitFileState,TriggeredBy,Requires,Wants,BindsTo";
+    "--property=Id,ActiveState,UnitFileState,TriggeredBy,Requires,Wants,BindsTo,PartOf";
 
 /// What `systemctl show` says of a unit.
 struct Unit {
@@ -92,32 +92,46 @@ impl Unit {
     }
 }
 
-/// A trigger is harmless if it is a resource itself, or if it is open only while the unit runs: a stop closes those that the unit needs.
+/// A trigger is harmless if it is open only while the unit runs: a stop closes those that the unit needs. One that is a resource
+/// is harmless if its own stop takes the unit along.
 fn judge(units: &[Unit], triggers: &[Unit]) -> Vec<Trigger> {
     let is_resource = |it: &Unit| units.iter().any(|unit| unit.property("Id") == it.name);
     let mut found = Vec::new();
     for unit in units {
         let own = unit.names("TriggeredBy");
-        let needed = ["Requires", "Wants", "BindsTo"]
-            .map(|it| unit.names(it))
-            .concat();
-        let own = triggers.iter().filter(|it| own.contains(&it.name));
-        for trigger in own.filter(|it| !is_resource(it)) {
+        for trigger in triggers.iter().filter(|it| own.contains(&it.name)) {
             let (name, service) = (&trigger.name, &unit.name);
-            let goes_with_it = unit.is_up() && needed.contains(name);
-            let (state, next) = match (trigger.property("UnitFileState"), trigger.is_up()) {
+            let is_among = |kinds: &[&str]| kinds.iter().any(|it| unit.names(it).contains(name));
+            let is_needed = is_among(&["Requires", "Wants", "BindsTo"]);
+            let goes_with_it = unit.is_up() && is_needed;
+            let require = format!(
+                "add Requires={name} and After={name} on every node (systemctl edit {service})"
+            );
+            let (state, command) = match (trigger.property("UnitFileState"), trigger.is_up()) {
+                _ if is_resource(trigger) && is_among(&["Requires", "BindsTo", "PartOf"]) => {
+                    continue;
+                }
+                _ if is_resource(trigger) => ("is a resource of its own", ""),
                 // Stopping it would stop a unit that requires it.
                 ("enabled", _) if goes_with_it => ("is enabled", "disable"),
                 ("enabled", _) => ("is enabled", "disable --now"),
                 (_, true) if !goes_with_it => ("is active", "stop"),
                 _ => continue,
             };
+            let next = match command {
+                "" => format!("{require}, and delete the resource of {name}"),
+                // The service may get its connections in no other way.
+                _ if name.ends_with(".socket") && !is_needed => format!(
+                    "{require}; then, where {service} does not run: systemctl {command} {name}"
+                ),
+                _ => format!("systemctl {command} {name}"),
+            };
             found.push(Trigger {
                 unit: service.clone(),
                 what: format!(
                     "{name} {state}, and can start {service} even if the cluster runs it elsewhere"
                 ),
-                next: format!("systemctl {next} {name}"),
+                next,
             });
         }
     }
@@ -142,20 +156,26 @@ mod tests {
         let needs_it = "ActiveState=active Requires=app.socket";
         assert_eq!(remedy(needs_it, open), "");
         assert_eq!(remedy("", "ActiveState=inactive"), "");
-        assert_eq!(remedy(open, open), "systemctl stop app.socket");
+        assert!(remedy(open, open).starts_with("add Requires=app.socket"));
         assert_eq!(
             remedy("Wants=app.socket", open),
             "systemctl stop app.socket"
         );
         assert_eq!(remedy(needs_it, enabled), "systemctl disable app.socket");
-        assert_eq!(remedy("", enabled), "systemctl disable --now app.socket");
+        assert_eq!(
+            remedy("Wants=app.socket", enabled),
+            "systemctl disable --now app.socket"
+        );
     }
 
     #[test]
-    fn a_trigger_that_is_a_resource_is_the_clusters_own() {
-        let said = "Id=app.service\nTriggeredBy=app.timer\n\nId=app.timer\nActiveState=active\n";
-        let units = Unit::all(&["app.service", "app.timer"], said);
-        assert_eq!(judge(&units, &units[1..]), []);
-        assert_eq!(judge(&units[..1], &units[1..]).len(), 1);
+    fn a_trigger_that_is_a_resource_must_take_its_unit_along() {
+        for (kind, count) in [("Requires", 0), ("Wants", 1)] {
+            let said = format!(
+                "Id=app.service\nTriggeredBy=app.socket\n{kind}=app.socket\n\nId=app.socket\n"
+            );
+            let units = Unit::all(&["app.service", "app.socket"], &said);
+            assert_eq!(judge(&units, &units[1..]).len(), count, "{kind}");
+        }
     }
 }

@@ -10,6 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 use tests::{
+    Wait,
     cluster::{NODES, eventually},
     executable,
     hosts::Hosts,
@@ -184,9 +185,13 @@ impl Units {
 
     /// Runs one operation on the first node, without the cluster.
     fn force(&self, operation: &str, name: &str, timeout: &str) -> tests::Ended {
+        self.force_unit(operation, name, name, timeout)
+    }
+
+    fn force_unit(&self, operation: &str, name: &str, kind: &str, timeout: &str) -> tests::Ended {
         let cib = format!(
             r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updates="0"><configuration><crm_config/><nodes/><resources>{}</resources><constraints/></configuration><status/></cib>"#,
-            unit(name, timeout)
+            unit(name, timeout).replace(&format!(r#"type="{name}""#), &format!(r#"type="{kind}""#))
         );
         fs::write(self.0.lab.dir().join("shared/unit.xml"), cib).unwrap();
         let command = format!(
@@ -330,19 +335,47 @@ impl Units {
             assert!(self.is_active(node, "other.socket"), "{opened_by}");
             self.0.on(node, "systemctl start app.socket");
         }
-        self.0.on(node, "systemctl stop app.socket");
+        self.0.on(node, "systemctl start app");
+        assert_eq!(
+            self.force_unit("stop", "other", "other.socket", "20s").code,
+            Some(0)
+        );
+        assert!(!self.is_active(node, "app"), "it still has the socket");
+        self.0.on(
+            node,
+            "systemctl stop app.socket && systemctl start other.socket",
+        );
     }
 
     fn the_other_socket_is_named(&self) {
         let add = "systole service add app --agent systemd:app --yes --hold 0 --force";
         for command in [add, "systole compare", "systole status"] {
             let said = self.0.sh(NODES[0], command).text;
-            assert!(
-                said.contains("systemctl stop other.socket"),
-                "{command}: {said}"
-            );
+            assert!(said.contains("other.socket is active"), "{command}: {said}");
             assert!(!said.contains("app.socket"), "{command}: {said}");
         }
+    }
+
+    /// systemd orders the end of every socket after that of the cluster.
+    fn a_shutdown_does_not_wait_for_the_socket(&self) {
+        let socket = r#"<primitive id="other" class="systemd" type="other.socket"/>"#;
+        self.0.configure(&format!(
+            r#"<group id="both">{socket}{}</group>"#,
+            unit("app", "20s")
+        ));
+        self.rest();
+        let runs = |node: &&str| self.is_active(node, "app");
+        let home = NODES.into_iter().find(runs).unwrap();
+        self.0.on(
+            home,
+            "systemctl start --no-block --job-mode=replace-irreversibly reboot.target",
+        );
+        let log = "systemctl list-jobs; journalctl -u systole --no-pager -n 40";
+        let jobs = || NODES.map(|node| self.0.sh(node, log).text).concat();
+        Wait::USUAL.until_or_show("it has shut down", || self.0.reboots(home) > 0, jobs);
+        self.0.wait_up(home);
+        eventually("it is back", || self.0.sees_all(home));
+        self.rest();
     }
 
     fn a_crash_counts_while_a_child_lingers(&self) {
@@ -392,6 +425,7 @@ fn a_stop_means_stopped() {
     let units = Units(hosts);
     units.a_stop_closes_the_socket_that_the_unit_needs();
     units.the_other_socket_is_named();
+    units.a_shutdown_does_not_wait_for_the_socket();
     units.a_crash_counts_while_a_child_lingers();
     units.a_template_gets_nobody_fenced();
 }

@@ -40,10 +40,7 @@ impl Recorded {
         notes.extend(triggers.into_iter().map(|it| {
             problem(
                 format!("On {node}, {}.", it.what),
-                format!(
-                    "run there: {}; to look at all nodes: systole compare",
-                    it.next
-                ),
+                format!("{}; to look at all nodes: systole compare", it.next),
             )
         }));
         Self {
