@@ -328,9 +328,8 @@ impl<'a> Given<'a> {
     /// # Errors
     /// The value is not a time.
     pub(super) fn limit_ms(&self, name: &str) -> Result<u64, Fault> {
-        const DAY_MS: u64 = 24 * 3_600_000;
         Ok(match self.time_ms(name)? {
-            0 => DAY_MS,
+            0 => crate::NO_LIMIT_MS,
             ms => ms,
         })
     }

@@ -282,6 +282,9 @@ fn check_host(host: &str) -> Result<(), Fault> {
     }
 }
 
+/// What a time-out of 0 stands for: more than any action has.
+const NO_LIMIT_MS: u64 = 24 * 3_600_000;
+
 /// The time by which a call must have ended.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Until(Instant);

@@ -358,7 +358,7 @@ async fn a_session_that_breaks_is_begun_anew() {
             answer.clear();
         }
     });
-    let device = bmc.device(&[("ipport", &port), ("login_timeout", "16s")]);
+    let device = bmc.device(&[("ipport", &port), ("login_timeout", "0")]);
     assert_eq!(device.ask(Verb::Off).await, CallResult::Done);
     assert!(count.load(Ordering::Relaxed) > 10);
     assert_eq!(

@@ -12,7 +12,7 @@ use super::{
     suite::Suite,
     wire::{self, Keys},
 };
-use crate::{Until, secret::Secret};
+use crate::{NO_LIMIT_MS, Until, secret::Secret};
 use ipmi_rs::{
     Ipmi, IpmiError,
     app::auth::{GetChannelAuthenticationCapabilities, PrivilegeLevel},
@@ -228,7 +228,9 @@ impl Link {
         };
         let mut limit = self.until.within(self.timeout_ms);
         self.socket.send(&packet)?;
-        let answer = self.wait(&mut limit, None, read)?;
+        // Without a limit of its own, a step whose answer is lost leaves time for another login.
+        let patience = (self.timeout_ms == NO_LIMIT_MS).then(|| self.until.left() / 2);
+        let answer = self.wait(&mut limit, patience, read)?;
         answer.unwrap_or(Err(Failure::Silence))
     }
 
