@@ -186,6 +186,7 @@ on $other ip address add 2001:db8::8/64 dev net3 nodad
 ip address add 2001:db8::8/64 dev net1
 until_true has '::8/64.*dadfailed'
 expect 1 'another machine had it' monitor
+OCF_RESKEY_ip=192.0.2.251 OCF_RESKEY_more_addresses='2001:db8::8/64 dev net1' expect 1 'another machine had it' monitor
 expect 0 '' stop
 expect 7 '' monitor
 
