@@ -182,6 +182,9 @@ pub fn hidden_in<'p>(
 /// ```
 /// let parts = cib::secrets::revealing("command", "login --token sesame --wait");
 /// assert_eq!(parts, ["login --token sesame --wait", "sesame"]);
+/// for login in ["user = app password = sesame", "UID=app;PWD={sesame}"] {
+///     assert!(cib::secrets::revealing("login", login).contains(&"sesame"));
+/// }
 /// ```
 #[must_use]
 pub fn revealing<'v>(name: &str, value: &'v str) -> Vec<&'v str> {

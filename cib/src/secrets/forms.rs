@@ -35,10 +35,18 @@ pub(super) fn inside(value: &str) -> Vec<&str> {
     found.extend(url_passwords(value));
     for (at, _) in value.match_indices('=') {
         let (before, after) = value.split_at(at);
-        if before.rsplit(SEPARATORS).next().is_some_and(is_sensitive) {
+        if before
+            .trim_end()
+            .rsplit(SEPARATORS)
+            .next()
+            .is_some_and(is_sensitive)
+        {
             let word = first_word(after.trim_start_matches('='));
             found.extend(word.split(SEPARATORS).take(1).chain([word]));
             found.extend(word.split_whitespace());
+            // ODBC quotes with braces.
+            let braced = after.trim_start_matches(['=', ' ']).strip_prefix('{');
+            found.extend(braced.and_then(|it| it.split('}').next()));
             // The padding of Base64 may be left out.
             found.extend(word.split('=').take(1));
         }

@@ -173,6 +173,17 @@ pub fn document_for(node: &str, mut document: Element) -> Element {
             !is_flag && must_hide(if is_own { "" } else { name }, value)
         });
     }
+    let tickets = document
+        .child_mut("status")
+        .and_then(|it| it.child_mut("tickets"));
+    for ticket in tickets.into_iter().flat_map(Element::children_mut) {
+        let secret = ticket
+            .attrs()
+            .filter(|(name, value)| must_hide(name, value));
+        for name in Vec::from_iter(secret.map(|(name, _)| name.to_owned())) {
+            ticket.set_attr(&name, HIDDEN);
+        }
+    }
     document
 }
 
@@ -321,6 +332,14 @@ mod tests {
         Disclosure::of(&whole, 0).apply_to_briefing("x", &mut briefing);
         assert!(read.is_completed_by("x", &briefing));
         assert!(!briefing.to_xml().contains("sesame"), "an order brings it");
+    }
+
+    #[test]
+    fn a_ticket_keeps_its_state_but_no_password() {
+        let ticket = r#"<ticket_state id="site-key" granted="true" password="sesame"/>"#;
+        let whole = format!("<cib><status><tickets>{ticket}</tickets></status></cib>");
+        let shown = document_for("r", Element::parse(&whole).unwrap()).to_xml_compact();
+        assert!(shown.contains(&ticket.replace("sesame", HIDDEN)), "{shown}");
     }
 
     #[test]
