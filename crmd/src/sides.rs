@@ -57,11 +57,11 @@ impl Sides {
 
     /// Passes another node's report to the core. A remote node is believed only about itself (safety.md, 45).
     pub(crate) fn hear(&self, from: &Named, report: Report) {
-        let is_member = self.members.check(from).is_ok();
+        let is_member = self.members.check(from).is_ok() || self.members.has_renewed_unseen(from);
         let is_known = |latest: &Standing| {
             let asked = latest.to_ask.iter().map(|m| &m.node);
             asked
-                .chain(&latest.forgotten)
+                .chain(&latest.memory.forgotten)
                 .any(|node| **node == *from.node)
         };
         if from.is_remote() || !is_member && !self.latest.borrow().iter().any(is_known) {

@@ -374,6 +374,16 @@ impl Members {
         member.ok_or_else(|| NotAMember::Unrecorded(caller.node.clone()).into())
     }
 
+    /// Returns whether this is a member that has renewed its key in another log, as the survivor of a takeover may have. That is
+    /// believed only if nobody was ever removed, because only members can then have the CA's key.
+    #[must_use]
+    pub fn has_renewed_unseen(&self, named: &Named) -> bool {
+        let now = self.now.borrow();
+        let list = now.as_ref().filter(|list| !list.has_removals());
+        let member = list.and_then(|list| list.members.get(&named.node));
+        member.is_some_and(|member| member.is_older_than(named))
+    }
+
     /// Returns the feature level that a member's program must support.
     #[must_use]
     pub fn feature_level(&self) -> u32 {

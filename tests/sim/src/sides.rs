@@ -51,7 +51,7 @@ impl World<'_> {
     pub(crate) fn exchange_sides(&mut self, one: usize, other: usize) {
         let knows = |node: usize| {
             let mut standings = self.hosts[node].daemon.iter().map(|it| &it.standing);
-            standings.any(|it| !it.to_ask.is_empty() || !it.forgotten.is_empty())
+            standings.any(|it| !it.to_ask.is_empty() || !it.memory.forgotten.is_empty())
         };
         if (knows(one) || knows(other)) && self.hears(one, other) && self.hears(other, one) {
             self.tell_side(one, other);

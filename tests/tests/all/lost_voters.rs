@@ -571,6 +571,72 @@ fn removed_nodes_that_boot_give_way_and_rejoin_with_one_command() {
     assert!(cluster.on("gamma", advice).contains("unchanged"));
 }
 
+#[test]
+#[ignore = "needs a lab"]
+fn removed_nodes_give_way_to_a_survivor_with_a_new_key() {
+    let Some(cluster) = taken_over_by_gamma() else {
+        return;
+    };
+    let renewed = cluster.lab.sh("gamma", "systole cluster renew-keys");
+    assert!(
+        renewed.text.contains("a takeover has removed alpha, beta"),
+        "{}",
+        renewed.text
+    );
+    for node in PAIR {
+        cluster.lab.must("cut", &[node, "gamma"]);
+        cluster.lab.must("on", &[node]);
+    }
+    shows(&cluster, "alpha", "crm_node --quorum", "1");
+    // After this time, they take their list of members for complete.
+    std::thread::sleep(std::time::Duration::from_secs(4));
+    cluster.lab.must("heal", &[]);
+    shows(&cluster, "alpha", "systole status", "gamma has taken over");
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn the_remote_node_of_a_survivor_that_gives_way_stops() {
+    let Some(cluster) = crate::remotes::serving("a remote node after a takeover") else {
+        return;
+    };
+    for node in PAIR {
+        cluster.lab.must("off", &["--keep", node]);
+    }
+    eventually("the takeover is accepted", || {
+        cluster
+            .lab
+            .sh("gamma", "systole cluster takeover --yes")
+            .code
+            == Some(0)
+    });
+    cluster.on("gamma", "crm_resource --wait");
+    for node in PAIR {
+        cluster.lab.must("cut", &[node, "gamma"]);
+        cluster.lab.must("cut", &[node, "remote1"]);
+        cluster.lab.must("on", &[node]);
+    }
+    for lost in ["gamma", "remote1"] {
+        let confirm = format!("stonith_admin --confirm {lost}");
+        eventually("the removed nodes take a person's word", || {
+            cluster.lab.sh("alpha", &confirm).code == Some(0)
+        });
+    }
+    let audit = || cluster.lab.audit().text;
+    eventually("they serve too", || {
+        audit().contains("while active on remote1")
+    });
+    let search = || {
+        cluster
+            .lab
+            .sh("remote1", "pgrep -f 'lab [h]old run --resource db'")
+            .code
+    };
+    assert_eq!(search(), Some(0));
+    cluster.lab.must("heal", &[]);
+    eventually("the remote node stops", || search() == Some(1));
+}
+
 fn forget_the_pair(cluster: &Cluster) {
     for node in PAIR {
         let left = cluster

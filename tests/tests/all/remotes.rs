@@ -60,7 +60,7 @@ fn runs_on(cluster: &Cluster, node: &str) -> bool {
 }
 
 /// Three members, and remote1 with db.
-fn serving(test: &str) -> Option<Cluster> {
+pub(crate) fn serving(test: &str) -> Option<Cluster> {
     let lab = tests::CommandLab::up(&executable(test)?, &["--remotes", "1"]);
     let cluster = Cluster { lab };
     cluster.configure(

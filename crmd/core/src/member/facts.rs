@@ -196,9 +196,13 @@ impl Facts {
         self.raft.voters.iter().map(until).min().flatten()
     }
 
+    /// Whether its lease has not run out, whatever else may restrain it.
+    pub(crate) fn is_assured(&self) -> bool {
+        self.lease_until().is_some_and(|end| self.ms() < end)
+    }
+
     pub(crate) fn has_lease(&self) -> bool {
-        let is_assured = self.lease_until().is_some_and(|end| self.ms() < end);
-        is_assured && self.permits().may_start()
+        self.is_assured() && self.permits().may_start()
     }
 
     /// What this node may do.

@@ -124,7 +124,10 @@ impl<'a> Permits<'a> {
                 });
                 is_logged || rival.gives_way() || facts.own_access.is_lost()
             }
-            Restraint::GivesWay => facts.raft.has_started() && self.yields_to_other_side(),
+            Restraint::GivesWay => {
+                (facts.raft.has_started() || facts.identity.is_remote())
+                    && self.yields_to_other_side()
+            }
             Restraint::Refused => {
                 rival.is_refused(&facts.roster()) && !facts.sides.prevails(&facts.for_sides())
             }

@@ -358,7 +358,11 @@ impl Local {
         };
         let (sides, of_sides) = (&self.facts.sides, self.facts.for_sides());
         let is_read = self.facts.raft.has_started();
-        let reason = sides.reason(&of_sides).filter(|_| is_read).or(reason);
+        let may_run = self.facts.may_run_here();
+        let reason = sides
+            .reason(&of_sides, may_run)
+            .filter(|_| is_read)
+            .or(reason);
         found.extend(reason.or_else(|| self.facts.lack_of_quorum(alone)));
         if self.facts.leads.is_some() && !sides.gives_way(&of_sides) {
             found.extend(sides.concerns(&of_sides));

@@ -16,14 +16,13 @@ impl Node {
         let facts = &self.local.facts;
         let seen = facts.for_sides();
         let removed = facts.state.takeovers.removed().map(|r| &r.member);
-        let gives_way = facts.permits().yields_to_other_side();
-        let members = facts.state.full_members().values().map(|m| &m.member);
+        let gives_way = facts.permits().yields_to_other_side() && !self.is_remote();
+        let members = facts.state.members.values().map(|m| &m.member);
         let members = members.filter(|m| gives_way && m.node != *facts.me());
         Standing {
             report: facts.sides.report(&seen),
             memory: facts.sides.memory(&seen),
             to_ask: removed.chain(members).cloned().collect(),
-            forgotten: facts.state.takeovers.forgotten().cloned().collect(),
         }
     }
 
@@ -42,7 +41,7 @@ impl Node {
     /// Why not.
     pub fn may_rejoin(&self) -> Result<(), String> {
         let (facts, me) = (&self.local.facts, self.name());
-        if !facts.permits().yields_to_other_side() {
+        if !facts.permits().yields_to_other_side() || self.is_remote() {
             return Err(format!(
                 "{me} does not give way to the other side of a takeover: see `systole status` there"
             ));

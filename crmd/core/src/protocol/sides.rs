@@ -68,6 +68,9 @@ pub struct Removed {
 pub struct Memory {
     /// The nodes that takeovers in its log have removed. This is a copy for the tools.
     pub removed: Vec<Removed>,
+    /// The removed nodes that are no longer asked. The shell passes their reports on if they call.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub forgotten: Vec<NodeName>,
     /// The takeover in its log that it has given up, and for which of the removed nodes.
     pub gave_up: Option<(Index, NodeName)>,
     /// The takeover that has removed it.
@@ -84,11 +87,9 @@ pub struct Standing {
     pub report: Report,
     /// What the shell keeps across boots, for [`crate::Node::recall_sides`].
     pub memory: Memory,
-    /// The nodes with which the shell exchanges reports again and again: those that a takeover has removed, and all members while
-    /// this node gives way.
+    /// The nodes with which the shell exchanges reports again and again: those that a takeover has removed, and all members and
+    /// remote nodes while this node gives way.
     pub to_ask: Vec<Member>,
-    /// The removed nodes that are no longer asked. The shell passes their reports on if they call.
-    pub forgotten: Vec<NodeName>,
 }
 
 /// Who is at the other end of a connection, according to its certificate.

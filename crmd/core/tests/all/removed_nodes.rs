@@ -343,6 +343,15 @@ fn of_two_sides_that_have_removed_each_other_one_goes_on() {
 }
 
 #[test]
+fn of_two_such_sides_the_one_that_was_forgotten_gives_way() {
+    let mut stage = survivor();
+    let own = json!({"index": 90, "kept": {"c": 3}, "removed": {"a": 1, "b": 2}, "forgotten": ["a", "b"]});
+    hear(&mut stage, "c", &json!({"own": own}));
+    stage.pass(3_000);
+    assert!(!runs(&stage));
+}
+
+#[test]
 fn a_removed_node_returns_with_its_copies_held_or_is_forgotten() {
     let mut stage = survivor();
     let database = r#"<clone id="db-clone"><meta_attributes id="m"><nvpair id="pr" name="promotable" value="true"/></meta_attributes><primitive id="db" class="ocf" provider="systole" type="Stateful"/></clone>"#;

@@ -82,10 +82,26 @@ enum Stage {
     Retired,
 }
 
+/// The nodes that a takeover has removed give way only to a survivor whose key they believe (safety.md, 21).
+fn warn_of_removed_nodes(config: &Config) {
+    let memory = super::rejoin::memory(config).unwrap_or_default();
+    let removed = memory.removed.iter().map(|it| &it.member.node);
+    let names = Vec::from_iter(removed.chain(&memory.forgotten).map(|node| &**node));
+    if !names.is_empty() {
+        eprintln!(
+            "warning: a takeover has removed {}. With new keys, they may no longer recognise this cluster: if they boot, they may \
+             fence it and start the services a second time, and they cannot rejoin. Keep them off until their disks are wiped, or \
+             change the passwords of the fence devices.",
+            names.join(", ")
+        );
+    }
+}
+
 impl RenewKeys {
     pub(super) async fn run(&self, config: &Config) -> Result<(), Failure> {
         Cluster::look(config).await?.catch_up().await?;
         let cluster = Cluster::look(config).await?;
+        warn_of_removed_nodes(config);
         if self.ca {
             return cluster.renew_authority().await;
         }

@@ -130,8 +130,17 @@ async fn remove_self(
     let own = &config.node.name;
     let others = others(config).await;
     let identity = Identity::load(&config.paths.identity_dir, own, &config.cluster.id)?;
-    if !others.is_empty() {
-        leaves_nothing_running(config).await?;
+    let unmanaged = unmanaged(config).await;
+    match (unmanaged.is_empty(), others.is_empty()) {
+        (true, _) => {}
+        (false, true) => eprintln!(
+            "warning: these resources are not managed, so they stay running here until you stop them: {unmanaged}"
+        ),
+        // The others do not remove a node that has left something running. That is better said while its daemons still run.
+        (false, false) => {
+            return Err(format!("'{own}' stays a member, because it would leave {unmanaged} running: first end the maintenance, or make \
+                 that managed again").into());
+        }
     }
     majority::may_depart(config, limit).await?;
     let stopped = stop::stop(config, Some(limit)).await;
@@ -152,18 +161,13 @@ async fn remove_self(
     Ok(())
 }
 
-/// The others do not remove a node that has left something running. That is better said while its daemons still run.
-async fn leaves_nothing_running(config: &Config) -> Result<(), Failure> {
+/// Returns the names of the resources that run here, and that a stop of the cluster leaves running.
+async fn unmanaged(config: &Config) -> String {
     let Ok(document) = call::document(config).await else {
-        return Ok(());
+        return String::new();
     };
     let (own, now_s) = (&config.node.name, jiff::Timestamp::now().as_second());
-    let names = Active::on(&document, own, now_s).unmanaged.join(", ");
-    if names.is_empty() {
-        return Ok(());
-    }
-    Err(format!("'{own}' stays a member, because it would leave {names} running: first end the maintenance, or make \
-         that managed again").into())
+    Active::on(&document, own, now_s).unmanaged.join(", ")
 }
 
 /// Returns the running members as crmd sees them; without crmd, those that it knew last, or else those of the

@@ -94,7 +94,7 @@ impl Rejoin {
             if Instant::now() >= until {
                 let limit_s = LIMIT.as_secs();
                 return Err(format!(
-                    "'{node}' is not online after {limit_s} s: the log of its supervisor says why"
+                    "'{node}' is not online after {limit_s} s: the log of its supervisor says why; it must have a version that this cluster accepts"
                 )
                 .into());
             }

@@ -255,7 +255,7 @@ impl Facts {
                     .keys()
                     .any(|node| self.roster().may_return(node))
                 && !self.is_leaving(self.me())
-                && !self.permits().has(Restraint::LifeEnded)
+                && !self.permits().must_stop()
             || self.runs_on_as_last() && self.own.status().published().says_it_runs_on()
     }
 

@@ -13,6 +13,9 @@ use cib::Element;
 impl Local {
     /// Follows whether this node's side serves.
     pub(crate) fn sides_step(&mut self) {
+        if self.facts.is_assured() {
+            self.facts.sides.note_lease();
+        }
         let facts = &self.facts;
         let follows = facts.follows_serving_coordinator();
         let runs = || {
@@ -32,7 +35,14 @@ impl Local {
     pub(crate) fn hear_side(&mut self, from: &Speaker, report: Report) -> bool {
         let facts = &self.facts;
         let is_empty = report.own.is_none() && report.heard.is_none();
-        if facts.identity.is_remote() || from.is_member && is_empty {
+        if facts.identity.is_remote() {
+            let matters = from.is_member && !facts.is_assured();
+            if matters {
+                self.facts.sides.hear_as_remote(&report);
+            }
+            return matters;
+        }
+        if from.is_member && is_empty {
             return false;
         }
         let gave_way = facts.permits().yields_to_other_side();
@@ -74,7 +84,7 @@ impl Facts {
         let coordinator = self.coordinator().filter(|n| self.membership.is_up(n));
         let beat = coordinator.and_then(|node| self.membership.peer(node)?.beat.as_ref());
         beat.is_some_and(|beat| beat.lease_ms > 0)
-            && self.lease_until().is_some_and(|end| self.ms() < end)
+            && self.is_assured()
             && !self.permits().has(Restraint::LifeEnded)
     }
 }

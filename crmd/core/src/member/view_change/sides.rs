@@ -118,6 +118,8 @@ pub(crate) struct Sides {
     is_heeded: bool,
     /// The takeover in this node's log that it has given up, and for which node.
     gave_up: Option<(Index, NodeName)>,
+    /// This is a remote node without a lease, and one of its members gives way.
+    is_abandoned: bool,
     /// This side has run a resource, and has had a quorum ever since.
     serves: bool,
     /// What each node of the other side has last said, and when.
@@ -134,6 +136,24 @@ enum Answer {
     Serves,
 }
 
+impl Answer {
+    fn of(report: &Report) -> Self {
+        let is_heeded = |heard: &Notice| heard.given_up_for.is_none();
+        if report.serves {
+            Self::Serves
+        } else if report.heard.as_ref().is_some_and(is_heeded)
+            || report
+                .own
+                .as_ref()
+                .is_some_and(|own| own.given_up_for.is_some())
+        {
+            Self::GivesWay
+        } else {
+            Self::Undecided
+        }
+    }
+}
+
 /// The log and its members, for reading.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Observed<'a> {
@@ -147,6 +167,7 @@ impl Sides {
             heard: None,
             is_heeded: false,
             gave_up: None,
+            is_abandoned: false,
             serves: false,
             answers: BTreeMap::new(),
             asks_since_ms: Some(now_ms),
@@ -161,6 +182,7 @@ impl Sides {
     pub(crate) fn memory(&self, seen: &Observed<'_>) -> Memory {
         Memory {
             removed: seen.takeovers.removed().cloned().collect(),
+            forgotten: seen.takeovers.forgotten().cloned().collect(),
             gave_up: self.gave_up.clone(),
             heard: self.heard.clone(),
             is_heeded: self.is_heeded,
@@ -178,7 +200,19 @@ impl Sides {
 
     /// Whether this node must stop everything, and neither fence nor start.
     pub(crate) fn gives_way(&self, seen: &Observed<'_>) -> bool {
-        self.is_heeded && self.against(seen).is_some() || self.given_up_for(seen).is_some()
+        self.is_heeded && self.against(seen).is_some()
+            || self.given_up_for(seen).is_some()
+            || self.is_abandoned
+    }
+
+    /// Takes a member's report on a remote node that has no lease. It must not wait for a side that gives way.
+    pub(crate) fn hear_as_remote(&mut self, report: &Report) {
+        self.is_abandoned |= Answer::of(report) == Answer::GivesWay;
+    }
+
+    /// A coordinator has given this node a lease.
+    pub(crate) fn note_lease(&mut self) {
+        self.is_abandoned = false;
     }
 
     /// Whether this side goes on although a takeover has removed it. The survivors' refusals then mean nothing.
@@ -290,7 +324,7 @@ impl Sides {
         let theirs = report.own.as_ref().filter(removes_us);
         let prevails = match theirs.filter(|theirs| theirs.given_up_for.is_none()) {
             // A side that has forgotten this one will not give way.
-            Some(theirs) if !self.serves && theirs.forgotten.contains(seen.roster.me()) => true,
+            Some(theirs) if theirs.forgotten.contains(seen.roster.me()) => true,
             Some(theirs) => rank(report.serves, theirs) > rank(self.serves, &own),
             None => report.serves,
         };
@@ -300,25 +334,13 @@ impl Sides {
     }
 
     fn note_answer(&mut self, seen: &Observed<'_>, from: &NodeName, report: &Report) {
-        let is_heeded = |heard: &Notice| heard.given_up_for.is_none();
-        let answer = if report.serves {
-            Answer::Serves
-        } else if report.heard.as_ref().is_some_and(is_heeded)
-            || report
-                .own
-                .as_ref()
-                .is_some_and(|own| own.given_up_for.is_some())
-        {
-            Answer::GivesWay
-        } else {
-            Answer::Undecided
-        };
+        let answer = Answer::of(report);
         self.answers
             .insert(from.clone(), (answer, seen.roster.ms()));
     }
 
-    /// Why this node gives way, and how it gets back.
-    pub(crate) fn reason(&self, seen: &Observed<'_>) -> Option<Finding> {
+    /// Why this node gives way, and how it gets back. `may_run`: resources may still be running here.
+    pub(crate) fn reason(&self, seen: &Observed<'_>, may_run: bool) -> Option<Finding> {
         let me = seen.roster.me();
         let (what, next) = if let Some(node) = self.given_up_for(seen) {
             (
@@ -342,6 +364,12 @@ impl Sides {
                 ),
                 format!("{way_back}; only if {by} is gone for good: systole cluster takeover"),
             )
+        };
+        let next = match may_run {
+            true => format!(
+                "{next}; resources that are not managed, as in maintenance, stay running here, perhaps twice: stop them by hand, or reboot {me}"
+            ),
+            false => next,
         };
         Some(finding(REJECTED, me, 0, what, next).hidden())
     }
