@@ -1,4 +1,4 @@
-//! Begins and ends [holds](crate::member::holds) (safety.md, 36). This file gathers what `upkeep` and `advice` need to know.
+//! Begins and ends [holds] (safety.md, 36). This file gathers what `upkeep` and `advice` need to know.
 
 mod advice;
 pub(in crate::lead) mod failed_starts;

@@ -184,7 +184,7 @@ pub enum Input {
         request: Request,
     },
     /// A local caller disconnected. Nothing it requested is undone, except a request to leave (see
-    /// [`Request::Leave`](super::Request::Leave)).
+    /// [`Request::Leave`]).
     #[non_exhaustive]
     ClientGone {
         /// The caller.
