@@ -3,7 +3,6 @@
 use super::{PAIR, WEB, shows};
 use std::{fs, path::PathBuf};
 use tests::{
-    CommandLab,
     cluster::{Cluster, eventually},
     executable,
 };
@@ -18,11 +17,8 @@ fn of_last_release(test: &str) -> Option<Cluster> {
         return None;
     };
     let new = executable(test)?;
-    let cluster = Cluster {
-        lab: CommandLab::up(&old, &[]),
-    };
+    let cluster = Cluster::with(&old, &[], WEB, "");
     fs::copy(new, cluster.lab.dir().join("shared/new")).unwrap();
-    cluster.add(WEB);
     cluster.run("crm_attribute --name hold-feature-level --update true && crm_resource --wait");
     Some(cluster)
 }
