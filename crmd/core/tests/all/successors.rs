@@ -92,9 +92,11 @@ fn both_forms_of_an_entry_have_the_same_effect() {
     assert_eq!(
         open,
         [
-            None, None, None, reboot, reboot, None, takeover, takeover, None
+            None, None, None, reboot, reboot, None, takeover, takeover, takeover
         ]
     );
+    let takeovers = &stored(&by_new)["takeovers"];
+    assert!(takeovers["removed"].get("b").is_none() && takeovers["forgotten"].get("b").is_some());
 }
 
 #[test]
