@@ -32,8 +32,9 @@ pub use model::{
 };
 pub use plan::{
     lint::lint,
-    relations::{Family, Relations},
+    relations::{Family, News, Relations, Urgency},
     report::{Planned, PlannedAction},
+    waits::{Stage, Ties, Waits, Work},
 };
 pub use read::status::{HAS_HEARTBEAT, PROBES_WAIT, is_in_membership};
 pub use run::{Causes, Run, RunOptions, run, run_with};

@@ -5,3 +5,4 @@ pub(crate) mod produce;
 pub(crate) mod relations;
 pub(crate) mod report;
 pub(crate) mod stuck;
+pub(crate) mod waits;

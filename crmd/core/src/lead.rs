@@ -91,6 +91,7 @@ impl Lead<'_> {
         let stopped = self.c.unproven.taken_for_stopped().clone();
         self.local.publish(Attribute::TakenForStopped(stopped));
         self.tell_waits();
+        self.tell_unannounced();
         // Fence times, the preference and waiting callers need a cluster that is at rest, which is known only now.
         self.commit_lessons();
         self.prefer();

@@ -379,6 +379,7 @@ impl Local {
         }
         self.facts.executor.void(term, next_order);
         self.facts.obeyed = Some((term, from.clone()));
+        self.tell_notifications();
         let lost = |r: Reach| matches!(r, Reach::Lost { .. });
         let lost = self.facts.membership.peers().filter(|(_, p)| lost(p.reach));
         let of_lost =

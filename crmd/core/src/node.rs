@@ -939,6 +939,7 @@ impl Node {
             self.local.sides_step();
             let lease = self.local.facts.has_lease();
             self.local.set_lease(lease);
+            self.local.tell_notifications();
             match self.leading() {
                 Some(mut lead) => lead.coordinate(),
                 None => self.local.drop_old_doubts(),

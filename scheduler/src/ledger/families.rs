@@ -1,6 +1,6 @@
 //! Sorts resources into families: those that groups, clones, bundles, containers, orderings and colocations join.
 
-use crate::model::{ActIx, Cluster, End, RscIx};
+use crate::model::{Cluster, End, RscIx};
 
 /// Disjoint sets of resources and actions. The resources are numbered first, and each set is named by its lowest number.
 pub(crate) struct Families {
@@ -9,7 +9,8 @@ pub(crate) struct Families {
 }
 
 impl Families {
-    pub(crate) fn of(c: &Cluster) -> Self {
+    /// The families without any constraints.
+    pub(crate) fn of_parts(c: &Cluster) -> Self {
         let mut families = Self {
             parents: (0..c.rscs.len() + c.acts.len()).collect(),
             first_action: c.rscs.len(),
@@ -19,6 +20,11 @@ impl Families {
                 families.join_resources(around, rsc);
             }
         }
+        families
+    }
+
+    pub(crate) fn of(c: &Cluster) -> Self {
+        let mut families = Self::of_parts(c);
         for colocation in &c.colocations {
             families.join_resources(colocation.primary, colocation.dependent);
         }
@@ -33,10 +39,6 @@ impl Families {
 
     pub(crate) fn number_of_resource(&mut self, rsc: RscIx) -> usize {
         self.root(rsc.into())
-    }
-
-    pub(crate) fn number_of_action(&mut self, act: ActIx) -> usize {
-        self.root(self.first_action + usize::from(act))
     }
 
     pub(crate) fn join_resources(&mut self, one: RscIx, other: RscIx) {

@@ -143,7 +143,7 @@ pub(crate) struct Act {
     pub(crate) reschedule: bool,
     pub(crate) in_graph: bool,
     pub(crate) on_dc: bool,
-    /// It notifies of an operation that an earlier coordinator has ordered.
+    /// It notifies of an operation that is not in this graph.
     pub(crate) is_overdue: bool,
     pub(crate) needs: Requires,
     pub(crate) reason: Option<ActReason>,

@@ -119,7 +119,7 @@ fn list(c: &Cluster, rsc: RscIx, order: &mut Vec<ActIx>) {
 }
 
 /// Returns the number of an action in the graph.
-fn number(ix: ActIx) -> u32 {
+pub(crate) fn number(ix: ActIx) -> u32 {
     u32::try_from(usize::from(ix) + 1).unwrap_or(u32::MAX)
 }
 

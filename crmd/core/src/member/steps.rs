@@ -404,6 +404,12 @@ impl Local {
         self.publish(Attribute::Concerns(lasting));
     }
 
+    /// Tells the coordinator which notifications of its predecessors have not ended here.
+    pub(crate) fn tell_notifications(&mut self) {
+        let notifications = self.facts.executor.inherited_notifications();
+        self.publish(Attribute::Notifying(notifications));
+    }
+
     /// Tells the other nodes what may run here without a history.
     pub(crate) fn tell_unseen(&mut self) {
         self.tell_arrivals();

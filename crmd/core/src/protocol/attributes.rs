@@ -11,7 +11,8 @@ use crate::{
     view::{Concern, Wait},
 };
 use cib::fencing::Action;
-use serde::{Serialize, de::DeserializeOwned};
+use scheduler::Ties;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     borrow::Cow,
     collections::{BTreeMap, BTreeSet},
@@ -38,6 +39,7 @@ const KEEPS_VOTES: &str = "private:systole-keeps-votes";
 const LOST_CARRIER: &str = "private:systole-lost-carrier";
 const LOST_PROMOTIONS: &str = "private:systole-lost-promotions";
 const NEXT_VOTERS: &str = "private:systole-next-voters";
+pub(crate) const NOTIFYING: &str = "private:systole-notifying";
 const OPEN_ORDERS: &str = "private:systole-open-orders";
 const PAUSED: &str = "private:systole-paused";
 const PLAIN_MAJORITY: &str = "private:systole-plain-majority";
@@ -45,7 +47,9 @@ const PREFERENCE: &str = "private:systole-preference";
 const SBD: &str = "private:systole-sbd";
 const SUPPORTS: &str = "private:systole-supports";
 const TAKEN_FOR_STOPPED: &str = "private:systole-taken-for-stopped";
+const TIES: &str = "private:systole-ties";
 const TOLERANCE: &str = "private:systole-tolerance";
+const UNANNOUNCED: &str = "private:systole-unannounced";
 const UNFENCED: &str = "#node-unfenced";
 const UNHEARD: &str = "private:systole-unheard";
 const UNSEEN: &str = "private:systole-unseen";
@@ -62,6 +66,19 @@ pub(crate) type OrdersByIntent = BTreeMap<String, (NodeName, u64)>;
 
 /// Names of resources without instance numbers, by node.
 pub(crate) type Doubts = BTreeMap<NodeName, BTreeSet<String>>;
+
+/// A resource that is being notified, and the operation that the notification follows, unless it comes before one.
+pub(crate) type Notification = (String, Option<String>);
+
+/// An operation of a clone's instance whose notifications have yet to be sent.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Unannounced {
+    pub(crate) resource: String,
+    pub(crate) node: String,
+    pub(crate) operation: String,
+    /// The notification before it is owed too, because a fencing has implied it.
+    pub(crate) is_unwarned: bool,
+}
 
 /// Stands for the resources that a coordinator cannot name before every member has answered.
 pub(crate) const ANYTHING: &str = "*";
@@ -109,6 +126,8 @@ pub(crate) enum Attribute {
     LostPromotions(BTreeSet<String>),
     /// The voters after a change that a node without a quorum has in its log, but has not applied.
     NextVoters(Option<BTreeSet<RaftId>>),
+    /// The notifications that earlier coordinators have ordered, and that have not ended on this node.
+    Notifying(Vec<Notification>),
     /// The fencing orders that this node has given without a committed intent, and that may still take effect.
     OpenOrders(OrdersByIntent),
     /// The members whose fencing is paused, if there are more than two. The node that fences for this node's half may not know.
@@ -123,8 +142,12 @@ pub(crate) enum Attribute {
     Supports(Level, Incarnation),
     /// The lost nodes whose resources the coordinator counts as stopped while fencing is disabled.
     TakenForStopped(BTreeSet<NodeName>),
+    /// The constraints under which slow operations have begun, if this node coordinates.
+    Ties(Ties),
     /// The index of the latest step of the stall tolerance that this node has applied, or 0.
     Tolerance(Index),
+    /// The notifications that are owed, if this node coordinates.
+    Unannounced(Vec<Unannounced>),
     /// When this node was unfenced in this life. The scheduler reads it, so it is the only one that is not private.
     UnfencedAtS(i64),
     /// The members that the coordinator hears but this node does not.
@@ -179,6 +202,7 @@ impl Attribute {
             Self::LostCarrier(has_lost) => (LOST_CARRIER, flag(has_lost)),
             Self::LostPromotions(resources) => (LOST_PROMOTIONS, list(resources)),
             Self::NextVoters(voters) => (NEXT_VOTERS, voters.map(joined)),
+            Self::Notifying(all) => (NOTIFYING, (!all.is_empty()).then_some(all).and_then(json)),
             Self::OpenOrders(all) => (OPEN_ORDERS, (!all.is_empty()).then_some(all).and_then(json)),
             Self::Paused(nodes) => (PAUSED, list(nodes)),
             Self::PlainMajority(is_plain) => (PLAIN_MAJORITY, flag(is_plain)),
@@ -188,7 +212,11 @@ impl Attribute {
                 (SUPPORTS, Some(format!("{level} {incarnation}")))
             }
             Self::TakenForStopped(nodes) => (TAKEN_FOR_STOPPED, list(nodes)),
+            Self::Ties(all) => (TIES, (!all.is_empty()).then_some(all).and_then(json)),
             Self::Tolerance(index) => (TOLERANCE, unless_zero(index)),
+            Self::Unannounced(all) => {
+                (UNANNOUNCED, (!all.is_empty()).then_some(all).and_then(json))
+            }
             Self::UnfencedAtS(at_s) => (UNFENCED, Some(text(at_s))),
             Self::Unheard(nodes) => (UNHEARD, list(nodes)),
             Self::Unseen(resources) => (UNSEEN, list(resources)),
@@ -214,6 +242,9 @@ pub(crate) fn is_routine(name: &str) -> bool {
         CONCERNS,
         DEPARTS,
         KEEPS_VOTES,
+        NOTIFYING,
+        TIES,
+        UNANNOUNCED,
         WAITS,
     ]
     .contains(&name)
@@ -239,6 +270,8 @@ pub(crate) fn speaks_for_others(name: &str) -> bool {
         OPEN_ORDERS,
         PAUSED,
         TAKEN_FOR_STOPPED,
+        TIES,
+        UNANNOUNCED,
         UNHEARD,
         WAITS,
     ];
@@ -386,8 +419,16 @@ impl<'a> Published<'a> {
         words(self.get(UNSEEN))
     }
 
-    pub(crate) fn waits(self) -> Vec<Wait> {
-        self.json(WAITS).unwrap_or_default()
+    pub(crate) fn notifying(self) -> Vec<Notification> {
+        self.json(NOTIFYING).unwrap_or_default()
+    }
+
+    pub(crate) fn ties(self) -> Ties {
+        self.json(TIES).unwrap_or_default()
+    }
+
+    pub(crate) fn unannounced(self) -> Vec<Unannounced> {
+        self.json(UNANNOUNCED).unwrap_or_default()
     }
 
     pub(crate) fn has_watchdog(self) -> bool {

@@ -9,6 +9,7 @@ use crmd_core::{
     entry::{Entry, Grade},
     ids::Now,
     input::{AgentOutcome, FenceOutcome, Input},
+    journal::JournalRecord,
     request::{Request, Response},
     settings::Settings,
 };
@@ -46,6 +47,8 @@ pub(crate) struct Cores {
     pub(crate) calls: Vec<String>,
     /// The parameters of the last call with these words.
     pub(crate) parameters: BTreeMap<String, BTreeMap<String, String>>,
+    /// The transition that has ordered the last call with these words.
+    transitions: BTreeMap<String, u64>,
     /// Whether the fence device works.
     pub(crate) can_fence: bool,
     pub(crate) answers: Vec<Response>,
@@ -103,6 +106,7 @@ impl Cores {
             active: BTreeMap::new(),
             calls: Vec::new(),
             parameters: BTreeMap::new(),
+            transitions: BTreeMap::new(),
             can_fence: true,
             answers: Vec::new(),
             overdue: 0,
@@ -197,6 +201,10 @@ impl Cores {
         own.map(|call| call.replace(&name, " ")).collect()
     }
 
+    pub(crate) fn transition_of(&self, call: &str) -> u64 {
+        self.transitions[call]
+    }
+
     fn tell_all(&mut self, input: &Input) {
         self.inputs.extend(NAMES.map(|name| (name, input.clone())));
     }
@@ -250,7 +258,18 @@ impl Cores {
                         .push_back((to, Input::Received { from, message }));
                 }
             }
-            Command::RunAgent { exec, action, .. } => self.begin(node, exec, action),
+            Command::RunAgent {
+                exec,
+                action,
+                record,
+            } => {
+                if let JournalRecord::Began { transition_key, .. } = record {
+                    let words = format!("{} {} {node}", action.operation, action.resource);
+                    let number = transition_key.split(':').nth(1).unwrap();
+                    self.transitions.insert(words, number.parse().unwrap());
+                }
+                self.begin(node, exec, action);
+            }
             Command::Fence(order) => {
                 let outcome = self.fence(node, &order.target);
                 let intent = order.intent;

@@ -12,11 +12,11 @@ use crmd_core::{
 };
 
 /// The time of a slow operation.
-const SLOW_MS: u64 = 60_000;
+pub(crate) const SLOW_MS: u64 = 60_000;
 /// Enough to lose a node, fence it and start something.
-const FAILOVER_MS: u64 = 15_000;
+pub(crate) const FAILOVER_MS: u64 = 15_000;
 
-fn pairs(id: &str, kind: &str, values: &[(&str, &str)]) -> String {
+pub(crate) fn pairs(id: &str, kind: &str, values: &[(&str, &str)]) -> String {
     let pair = |(name, value): &(&str, &str)| {
         format!(r#"<nvpair id="{id}-{name}" name="{name}" value="{value}"/>"#)
     };
@@ -24,25 +24,25 @@ fn pairs(id: &str, kind: &str, values: &[(&str, &str)]) -> String {
     format!(r#"<{kind} id="{id}-{kind}">{pairs}</{kind}>"#)
 }
 
-fn primitive_with(id: &str, more: &str) -> String {
+pub(crate) fn primitive_with(id: &str, more: &str) -> String {
     format!(
         r#"<primitive id="{id}" class="ocf" provider="heartbeat" type="Dummy">{more}<operations>
         <op id="{id}-monitor" name="monitor" interval="2s"/></operations></primitive>"#
     )
 }
 
-fn primitive(id: &str) -> String {
+pub(crate) fn primitive(id: &str) -> String {
     primitive_with(id, "")
 }
 
-fn database(id: &str) -> String {
+pub(crate) fn database(id: &str) -> String {
     let meta = [("promotable", "true"), ("notify", "true")];
     let (meta, primitive) = (pairs(id, "meta_attributes", &meta), primitive(id));
     format!(r#"<clone id="{id}s">{meta}{primitive}</clone>"#)
 }
 
 /// A cluster with fencing in which these resources run, each on its node if it has one.
-fn cluster(resources: &[(String, &str)], constraints: &str) -> Cores {
+pub(crate) fn cluster(resources: &[(String, &str)], constraints: &str) -> Cores {
     let mut cluster = Cores::new();
     let timeout = pairs("ops", "meta_attributes", &[("timeout", "120s")]);
     let defaults = format!("<op_defaults>{timeout}</op_defaults>");
@@ -78,21 +78,21 @@ fn cluster(resources: &[(String, &str)], constraints: &str) -> Cores {
     cluster
 }
 
-fn set_role(cluster: &mut Cores, id: &str, role: &str) {
+pub(crate) fn set_role(cluster: &mut Cores, id: &str, role: &str) {
     let meta = pairs(id, "meta_attributes", &[("target-role", role)]);
     let xml = format!(r#"<primitive id="{id}">{meta}</primitive>"#);
     cluster.ask(change("modify", "resources", &xml));
 }
 
 /// Lets a resource begin a slow stop.
-fn stop_slowly(cluster: &mut Cores, id: &str) {
+pub(crate) fn stop_slowly(cluster: &mut Cores, id: &str) {
     cluster.takes(id, "stop", SLOW_MS);
     set_role(cluster, id, "Stopped");
     cluster.pass(1_000);
 }
 
 /// Lets a resource stop, and begin a slow start.
-fn start_slowly(cluster: &mut Cores, id: &str) {
+pub(crate) fn start_slowly(cluster: &mut Cores, id: &str) {
     set_role(cluster, id, "Stopped");
     cluster.pass(5_000);
     cluster.calls.clear();
@@ -101,7 +101,7 @@ fn start_slowly(cluster: &mut Cores, id: &str) {
     cluster.pass(1_000);
 }
 
-fn set_attribute(cluster: &mut Cores, node: &'static str, name: &str, value: &str) {
+pub(crate) fn set_attribute(cluster: &mut Cores, node: &'static str, name: &str, value: &str) {
     let request = Request::Attribute {
         node: node.into(),
         name: name.to_owned(),
@@ -110,14 +110,14 @@ fn set_attribute(cluster: &mut Cores, node: &'static str, name: &str, value: &st
     cluster.ask_on(node, request);
 }
 
-fn news(cluster: &mut Cores) {
+pub(crate) fn news(cluster: &mut Cores) {
     let value = cluster.answers.len().to_string();
     set_attribute(cluster, "c", "news", &value);
     cluster.pass(1_000);
 }
 
 /// What the coordinator says that a resource waits for, as a node knows it.
-fn awaited_by(cluster: &mut Cores, resource: &str) -> Option<Awaited> {
+pub(crate) fn awaited_by(cluster: &mut Cores, resource: &str) -> Option<Awaited> {
     cluster.ask(Request::PrivateAttributes);
     cluster.pass(50);
     let Some(Response::PrivateAttributes(all)) = cluster.answers.pop() else {
@@ -134,7 +134,7 @@ fn awaited_by(cluster: &mut Cores, resource: &str) -> Option<Awaited> {
     )
 }
 
-fn operation(operation: &str, resource: &str, node: &str) -> Option<Awaited> {
+pub(crate) fn operation(operation: &str, resource: &str, node: &str) -> Option<Awaited> {
     Some(Awaited::Operation {
         operation: operation.to_owned(),
         resource: resource.to_owned(),
@@ -387,7 +387,7 @@ fn a_live_migration_stays_one_whatever_happens_beside_it() {
 }
 
 /// A database without a primary, and an address that follows its promotion.
-fn with_database() -> Cores {
+pub(crate) fn with_database() -> Cores {
     let constraints = r#"<rsc_order id="order" first="dbs" first-action="promote" then="ip" then-action="start"/>
         <rsc_colocation id="w" rsc="ip" with-rsc="dbs" with-rsc-role="Promoted" score="INFINITY"/>"#;
     cluster(&[(database("db"), ""), (primitive("ip"), "")], constraints)

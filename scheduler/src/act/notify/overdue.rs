@@ -1,20 +1,31 @@
-//! The notifications after an operation whose coordinator was replaced before it could send them.
+//! The notifications of an operation that no transition has sent: its coordinator was replaced, or a fencing has implied it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Lists, add_keys, keys, list_state, shown_id};
 use crate::{
-    ledger::actions,
-    model::{Cluster, NodeIx, Role, RscIx, Task},
+    ledger::{actions, ordering::order_actions},
+    model::{ActIx, Cluster, NodeIx, Role, RscIx, Task, ar},
     value::{names::base_name, score::INFINITY},
 };
 
-/// The element of `<status>` that names such an operation, by its attributes `resource`, `node` and `operation`.
+/// The element of `<status>` that names such an operation, by its attributes `resource`, `node` and `operation`. With
+/// `before="true"`, the notification before the operation is owed too.
 pub const UNANNOUNCED: &str = "unannounced";
+
+/// The operations of a clone, in the order in which a transition has them.
+const IN_ORDER: [Task; 4] = [Task::Demote, Task::Stop, Task::Start, Task::Promote];
+
+/// The instances that one kind of operation has changed.
+#[derive(Default)]
+struct Changed {
+    places: BTreeSet<(RscIx, NodeIx)>,
+    is_unwarned: bool,
+}
 
 /// Tells the running instances of each clone about the operations that have succeeded without a notification.
 pub(super) fn create_all(c: &mut Cluster) {
-    let mut changes: BTreeMap<(RscIx, Task), BTreeSet<(RscIx, NodeIx)>> = BTreeMap::new();
+    let mut changes: BTreeMap<RscIx, BTreeMap<Task, Changed>> = BTreeMap::new();
     let marks = c.cib.child("status").into_iter();
     for mark in marks.flat_map(|status| status.children_named(UNANNOUNCED)) {
         let text = |name: &str| mark.attr(name).unwrap_or_default();
@@ -23,12 +34,29 @@ pub(super) fn create_all(c: &mut Cluster) {
             && let Some(rsc) = changed_instance(c, text("resource"), node, task)
             && let Some(clone) = c.clone_of(rsc).filter(|it| c.rscs[*it].traits.notify)
         {
-            let changed = changes.entry((clone, task)).or_default();
-            changed.insert((rsc, node));
+            let changed = changes.entry(clone).or_default().entry(task).or_default();
+            changed.places.insert((rsc, node));
+            changed.is_unwarned |= text("before") == "true";
         }
     }
-    for ((clone, task), changed) in changes {
-        announce(c, clone, task, &changed);
+    for (clone, changes) in changes {
+        let mut earlier = Vec::new();
+        for (task, changed) in IN_ORDER.iter().filter_map(|it| changes.get_key_value(it)) {
+            for when in changed
+                .is_unwarned
+                .then_some("pre")
+                .into_iter()
+                .chain(["post"])
+            {
+                let round = announce(c, clone, (when, *task), &changed.places);
+                for first in earlier {
+                    for then in &round {
+                        order_actions(c, first, *then, ar::ORDERED);
+                    }
+                }
+                earlier = round;
+            }
+        }
     }
 }
 
@@ -45,16 +73,24 @@ fn changed_instance(c: &Cluster, name: &str, node: NodeIx, task: Task) -> Option
         Task::Start => healthy,
         Task::Promote => healthy.filter(is_in(Role::Promoted)),
         // The recovery of a failed primary begins with a demotion, after which the instance still counts as failed.
-        Task::Demote => here_online.filter(is_in(Role::Unpromoted)),
-        Task::Stop if here.is_none() => instances.find(|rsc| c.rscs[*rsc].running_on.is_empty()),
+        Task::Demote if here.is_some() => here_online.filter(is_in(Role::Unpromoted)),
+        Task::Demote | Task::Stop if here.is_none() => {
+            instances.find(|rsc| c.rscs[*rsc].running_on.is_empty())
+        }
         _ => None,
     }
 }
 
-fn announce(c: &mut Cluster, clone: RscIx, task: Task, changed: &BTreeSet<(RscIx, NodeIx)>) {
-    let name = task.text();
+/// Creates one round of notifications.
+fn announce(
+    c: &mut Cluster,
+    clone: RscIx,
+    (when, task): (&str, Task),
+    changed: &BTreeSet<(RscIx, NodeIx)>,
+) -> Vec<ActIx> {
+    let (name, mut round) = (task.text(), Vec::new());
     let mut values = keys(c, clone, &lists_before(c, clone, task, changed));
-    values.push(("notify_type", "post".to_owned()));
+    values.push(("notify_type", when.to_owned()));
     values.push(("notify_operation", name.to_owned()));
     for rsc in c.primitives(clone) {
         for node in c.rscs[rsc].running_on.clone() {
@@ -63,12 +99,14 @@ fn announce(c: &mut Cluster, clone: RscIx, task: Task, changed: &BTreeSet<(RscIx
                 continue;
             }
             // The same decision may have the usual notification after another change of this kind.
-            let key = format!("{}_overdue_post_notify_{name}_0", c.rscs[rsc].id);
+            let key = format!("{}_overdue_{when}_notify_{name}_0", c.rscs[rsc].id);
             let act = actions::keyed_action(c, rsc, Task::Notify, key, Some(node), false);
             add_keys(c, act, &values);
             (c.acts[act].priority, c.acts[act].is_overdue) = (INFINITY, true);
+            round.push(act);
         }
     }
+    round
 }
 
 /// Agents work out the present state from the one before the change, and the change.

@@ -1,24 +1,27 @@
 //! Which resources read a node attribute, and which may set it.
 //!
-//! No agent declares the attributes that it sets, so the names are the only evidence. Without any, every resource may be the one.
+//! No agent declares the attributes that it sets, so the names are the only evidence. Without any, a permanent attribute is a label that an
+//! administrator has set, and every resource may set a transient one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cib::Element;
+
+use super::{Index, Relations};
 use crate::{
     model::{Cluster, Kind, RscIx},
     read::constraints::attributes_in,
-    value::names::base_name,
+    value::{document::section, names::base_name},
 };
 
-/// Returns each resource that depends on an attribute, after the resource that sets it; `None`: any resource may set it.
-pub(super) fn setters_and_readers(c: &Cluster) -> Vec<(Option<RscIx>, RscIx)> {
+/// Adds the families that read an attribute, each after those that may set it.
+pub(super) fn add(c: &Cluster, index: &Index, relations: &mut Relations) {
     let mut read = readers(c);
     read.retain(|(_, attribute)| !is_built_in(attribute));
     if read.is_empty() {
-        return Vec::new();
+        return;
     }
-    let evidence = Evidence::of(c);
-    let mut pairs = Vec::new();
+    let (evidence, labels) = (Evidence::of(c), labels(c));
     for (reader, attribute) in read {
         // An attribute is often named after the resource that it is meant for. But an agent does set its own promotion score.
         let may_set = |rsc: &RscIx| {
@@ -26,10 +29,41 @@ pub(super) fn setters_and_readers(c: &Cluster) -> Vec<(Option<RscIx>, RscIx)> {
                 || attribute.strip_prefix("master-") == Some(base_name(&c.rscs[*rsc].id))
         };
         let setters = Vec::from_iter(evidence.setters_of(&attribute).filter(may_set));
-        pairs.extend(setters.is_empty().then_some((None, reader)));
-        pairs.extend(setters.into_iter().map(|rsc| (Some(rsc), reader)));
+        let family = index.families[reader];
+        if setters.is_empty() && !labels.contains(&*attribute) {
+            relations.watchers.insert(family);
+        }
+        let pairs = setters.into_iter().map(|it| (index.families[it], family));
+        relations.followers.extend(pairs);
+        relations
+            .readers
+            .entry(attribute)
+            .or_default()
+            .insert(family);
     }
-    pairs
+}
+
+/// The attributes that some node has permanently, and none in its status.
+fn labels<'a>(c: &Cluster<'a>) -> BTreeSet<&'a str> {
+    let names = |owner: &'a Element| {
+        let sets = owner.children_named("instance_attributes");
+        let pairs = sets.flat_map(|set| set.children_named("nvpair"));
+        pairs.filter_map(|pair| pair.attr("name"))
+    };
+    let nodes = section(c.cib, "nodes")
+        .into_iter()
+        .flat_map(Element::children);
+    let mut labels: BTreeSet<&str> = nodes.flat_map(names).collect();
+    let states = c
+        .cib
+        .child("status")
+        .into_iter()
+        .flat_map(Element::children);
+    let transient = states.filter_map(|it| it.child("transient_attributes"));
+    for name in transient.flat_map(names) {
+        labels.remove(name);
+    }
+    labels
 }
 
 /// The attributes in location rules, colocations and the rules for parameters.

@@ -1,63 +1,217 @@
-//! The notifications that are owed for operations which no transition of this coordinator has ordered.
+//! The operations of clones whose notifications have yet to be sent (safety.md, 8).
+//!
+//! A transition usually sends them itself. But its coordinator may be replaced, and the stop that a fencing implies is in no later
+//! graph. So each is remembered, and told to the members, until the executors have its notifications. If no transition is going to
+//! send them, the scheduler is asked to.
 
 use super::unfinished::{Source, Unfinished};
+use crate::{attributes::Unannounced, member::Facts};
 use cib::Element;
+use scheduler::{
+    Stage, Work, base_name,
+    graph::{Action, Graph},
+};
+use std::collections::BTreeMap;
 
 /// The operations that instances of a clone are notified of.
 const NOTIFIED: [&str; 4] = ["start", "stop", "promote", "demote"];
 
-/// Such operations, from the moment that they are seen in progress until a transition has their notifications.
-#[derive(Clone, Debug, Default)]
-pub(in crate::lead) struct Announcements {
-    in_progress: Vec<Unfinished>,
-    ended: Vec<Unfinished>,
+/// The parameters of an operation.
+type Parameters = BTreeMap<String, String>;
+
+/// An operation on a node.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Operation {
+    resource: String,
+    node: String,
+    name: String,
 }
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Owed {
+    /// The notification before it is owed too.
+    is_unwarned: bool,
+    /// The input of the last decision names it.
+    is_marked: bool,
+    /// One of its notifications has been ordered.
+    is_sent: bool,
+}
+
+/// The notifications that are owed in one term.
+#[derive(Clone, Debug, Default)]
+pub(in crate::lead) struct Announcements(BTreeMap<Operation, Owed>);
 
 impl Announcements {
-    /// Takes note of the operations that are in progress now.
-    pub(in crate::lead) fn observe(&mut self, foreign: &[Unfinished]) {
-        let notified = foreign
-            .iter()
-            .filter(|it| NOTIFIED.contains(&&*it.operation));
-        let before = std::mem::replace(&mut self.in_progress, notified.cloned().collect());
-        let ended = before.into_iter().filter(|it| !foreign.contains(it));
-        self.ended.extend(ended);
-    }
-
-    /// Names those that have ended in the scheduler's input, which leaves out what has failed. Returns them as unfinished work.
-    pub(in crate::lead) fn mark(&mut self, cib: &mut Element) -> Vec<Unfinished> {
-        self.ended.retain(|work| notifies(cib, work));
-        let mut unfinished = Vec::new();
-        for work in &self.ended {
-            let mark = Element::new(scheduler::UNANNOUNCED)
-                .with_attr("resource", work.resource.as_deref().unwrap_or_default())
-                .with_attr("node", &work.node)
-                .with_attr("operation", &work.operation);
-            cib.child_or_insert("status").push(mark);
-            unfinished.push(Unfinished {
-                operation: "notify".to_owned(),
-                source: Source::Aborted,
-                ..work.clone()
-            });
+    /// Takes over what earlier coordinators have owed.
+    pub(in crate::lead) fn new(facts: &Facts) -> Self {
+        let members = facts.state.members.keys();
+        let told = members.flat_map(|node| facts.statuses().published(node).unannounced());
+        let mut all = Self::default();
+        for it in told {
+            all.owe(&it.resource, &it.node, &it.operation).is_unwarned |= it.is_unwarned;
         }
-        unfinished
+        all
     }
 
-    /// A transition has their notifications now.
-    pub(in crate::lead) fn planned(&mut self) {
-        self.ended.clear();
+    /// What the next coordinator has to know.
+    pub(in crate::lead) fn published(&self) -> Vec<Unannounced> {
+        let all = self.0.iter().map(|(operation, owed)| Unannounced {
+            resource: operation.resource.clone(),
+            node: operation.node.clone(),
+            operation: operation.name.clone(),
+            is_unwarned: owed.is_unwarned,
+        });
+        all.collect()
+    }
+
+    fn owe(&mut self, resource: &str, node: &str, name: &str) -> &mut Owed {
+        self.0
+            .entry(Operation::new(resource, node, name))
+            .or_default()
+    }
+
+    /// Takes note of an action that is being ordered.
+    pub(super) fn note_order(&mut self, action: &Action) {
+        let (Some(resource), Some(node)) = (&action.resource, &action.node) else {
+            return;
+        };
+        let parameters = &action.attributes;
+        if action.operation == "notify" {
+            for (operation, owed) in &mut self.0 {
+                owed.is_unwarned &= !operation.is_told_by(parameters, "pre");
+                owed.is_sent |= operation.is_told_by(parameters, "post");
+            }
+        } else if NOTIFIED.contains(&&*action.operation) && is_on(parameters, "CRM_meta_notify") {
+            *self.owe(&resource.id, node, &action.operation) = Owed::default();
+        }
+    }
+
+    /// Forgets the operations whose notifications are all in the hands of executors. `on_their_way`: the parameters of the
+    /// notifications that are not.
+    pub(super) fn settle<'a, I>(&mut self, on_their_way: impl Fn() -> I)
+    where
+        I: Iterator<Item = &'a Parameters>,
+    {
+        self.0.retain(|operation, owed| {
+            !owed.is_sent || on_their_way().any(|it| operation.is_told_by(it, "post"))
+        });
+    }
+
+    /// Names in the scheduler's input the operations whose clones have no other work. Returns the rest as unfinished work.
+    pub(super) fn mark(
+        &mut self,
+        cib: &mut Element,
+        unfinished: &[Unfinished],
+        are_kin: impl Fn(&str, &str) -> bool,
+    ) -> Vec<Unfinished> {
+        // A coordinator of release 0.5.0 tells nobody what it owes.
+        for it in unfinished.iter().filter(|it| it.source == Source::Foreign) {
+            let (work, resource) = (&it.work, it.work.resource.as_deref().unwrap_or_default());
+            if NOTIFIED.contains(&&*work.operation) && is_cloned(cib, base_name(resource)) {
+                self.owe(resource, &work.node, &work.operation);
+            }
+        }
+        let mut later = Vec::new();
+        for (
+            Operation {
+                resource,
+                node,
+                name,
+            },
+            owed,
+        ) in &mut self.0
+        {
+            let busy = unfinished.iter().filter(|it| it.work.stage != Stage::Lost);
+            let mut busy = busy.filter_map(|it| it.work.name());
+            owed.is_marked = !busy.any(|other| are_kin(other, base_name(resource)));
+            if !owed.is_marked {
+                let work = Work::notification(resource, node, Some(name), Stage::Planned);
+                later.push(Source::Later.has(work));
+                continue;
+            }
+            let mark = Element::new(scheduler::UNANNOUNCED)
+                .with_attr("resource", resource)
+                .with_attr("node", node)
+                .with_attr("operation", name)
+                .with_attr("before", owed.is_unwarned.to_string());
+            cib.child_or_insert("status").push(mark);
+        }
+        later
+    }
+
+    /// Takes note of a new graph. It implies the operations on the nodes that are to be fenced, and has no notification of an
+    /// operation that has failed, or that nobody is to be told of.
+    pub(super) fn planned(&mut self, graph: &Graph, is_to_be_fenced: impl Fn(&str) -> bool) {
+        let actions = graph.synapses.iter().flat_map(|it| &it.actions);
+        let notifications = actions.filter(|it| it.operation == "notify");
+        let notifications = Vec::from_iter(notifications.map(|it| &it.attributes));
+        self.0.retain(|operation, owed| {
+            let mut all = notifications.iter();
+            !owed.is_marked || all.any(|it| operation.is_told_by(it, "post"))
+        });
+        for parameters in notifications {
+            let is_unique = is_on(parameters, "CRM_meta_globally_unique");
+            for (name, instance, node) in subjects(parameters, "post") {
+                if ["demote", "stop"].contains(&name) && is_to_be_fenced(node) {
+                    let resource = if is_unique {
+                        instance
+                    } else {
+                        base_name(instance)
+                    };
+                    let owed = Owed {
+                        is_unwarned: true,
+                        ..Owed::default()
+                    };
+                    self.0
+                        .entry(Operation::new(resource, node, name))
+                        .or_insert(owed);
+                }
+            }
+        }
     }
 }
 
-/// Whether the resource of an operation is in a clone or a bundle. Only the scheduler knows whether that wants notifications.
-fn notifies(cib: &Element, work: &Unfinished) -> bool {
-    let name = work.resource.as_deref().map(scheduler::base_name);
+impl Operation {
+    fn new(resource: &str, node: &str, name: &str) -> Self {
+        Self {
+            resource: resource.to_owned(),
+            node: node.to_owned(),
+            name: name.to_owned(),
+        }
+    }
+
+    /// Whether a notification, `pre` or `post`, is about it.
+    fn is_told_by(&self, parameters: &Parameters, when: &str) -> bool {
+        subjects(parameters, when).any(|(name, instance, node)| {
+            (name, base_name(instance), node) == (&self.name, base_name(&self.resource), &self.node)
+        })
+    }
+}
+
+/// The operations that a notification of this type is about: their name, the instance and its node.
+fn subjects<'p>(
+    parameters: &'p Parameters,
+    when: &str,
+) -> impl Iterator<Item = (&'p str, &'p str, &'p str)> + use<'p> {
+    let get = |part: &str| parameters.get(&format!("CRM_meta_notify_{part}"));
+    let name = get("operation").filter(|_| get("type").is_some_and(|it| it == when));
+    let name = name.map_or("", String::as_str);
+    let list = |kind: &str| get(&format!("{name}_{kind}")).map_or("", String::as_str);
+    let places = list("resource")
+        .split_whitespace()
+        .zip(list("uname").split_whitespace());
+    places.map(move |(instance, node)| (name, instance, node))
+}
+
+fn is_on(parameters: &Parameters, name: &str) -> bool {
+    parameters.get(name).is_some_and(|it| it == "true")
+}
+
+/// Whether a resource is in a clone or a bundle. Only the scheduler knows whether that wants notifications.
+fn is_cloned(cib: &Element, name: &str) -> bool {
     let resources = cib
         .child("configuration")
         .and_then(|it| it.child("resources"));
     let mut tops = resources.into_iter().flat_map(Element::children);
-    tops.any(|top| {
-        !["primitive", "group"].contains(&top.name())
-            && name.is_some_and(|name| top.find_id(name).is_some())
-    })
+    tops.any(|top| !["primitive", "group"].contains(&top.name()) && top.find_id(name).is_some())
 }

@@ -2,13 +2,10 @@
 //!
 //! Whatever makes the last decision out of date, such as a lost member (`event`), marks the coordinator dirty. `decide` then
 //! hands the document to the scheduler, whatever is in progress. `scheduled` receives the transition graph, and `dispatch` carries out
-//! the part of it that is not related to unfinished work.
+//! the part of it that does not depend on unfinished work.
 
-use super::{
-    planner,
-    unfinished::{Source, Unfinished},
-};
 use crate::{
+    attributes::Attribute,
     broken::{self, Breakage, Omission},
     command::{Progress, RunId, Series, Severity},
     document::{self, Standing},
@@ -17,11 +14,10 @@ use crate::{
     lead::{Lead, holds},
     member::cycle::remotes,
     membership::Event,
-    transition::Load,
     v2::Command,
 };
 use cib::{Element, options::cluster};
-use scheduler::{Decision, graph::Action};
+use scheduler::{Decision, News, graph::Action};
 
 impl Lead<'_> {
     /// Whether the last decision is up to date and carried out.
@@ -62,10 +58,20 @@ impl Lead<'_> {
     /// Something changed on a node: recalculate. A node that is not admitted yet does not interrupt a promotion,
     /// because no decision involves it.
     pub(in crate::lead) fn node_changed(&mut self, node: &NodeName, what: &str) {
-        let promotes = self.c.planner.promotes();
-        if !(promotes && self.local.facts.standing(node) == Standing::Joining) {
+        if self.counts_changes_of(node) {
             self.c.dirty(&format!("{node} {what}"));
         }
+    }
+
+    /// The same for news that may concern only some resources.
+    pub(super) fn news_of(&mut self, node: &NodeName, news: News, what: &str) {
+        if self.counts_changes_of(node) {
+            self.c.planner.note_news(news, &format!("{node} {what}"));
+        }
+    }
+
+    fn counts_changes_of(&self, node: &NodeName) -> bool {
+        !(self.c.planner.promotes() && self.local.facts.standing(node) == Standing::Joining)
     }
 
     /// Notes when every member has answered for the first time in this term. Until then, nothing is started. A lost remote or
@@ -136,17 +142,16 @@ impl Lead<'_> {
             true => document::without_fencing(cib),
             false => cib,
         };
-        let mut transitions = self.c.planner.lend();
-        for transition in &mut transitions {
-            transition.hand_over(&|action| self.may_begin(action));
-        }
-        self.c.planner.take_back(transitions);
+        let stranded = self.c.planner.stranded(&|action| self.may_begin(action));
+        self.c.planner.hand_over(&stranded);
+        self.settle_announcements();
         let (foreign, load) = self.foreign_operations();
-        self.c.announcements.observe(&foreign);
         let mut unfinished = self.unfinished(foreign);
-        unfinished.extend(self.c.announcements.mark(&mut cib));
+        let are_kin = |one: &str, other: &str| self.c.planner.are_kin(one, other);
+        let owed = self.c.announcements.mark(&mut cib, &unfinished, are_kin);
+        unfinished.extend(owed);
         if broken::omits(Omission::RelatedDoNotWait) {
-            unfinished.retain(|work| work.operation != "start" && work.operation != "notify");
+            unfinished.retain(|it| !["start", "notify"].contains(&&*it.work.operation));
         }
         let id = self.local.schedule(cib);
         self.c.planner.begin_run(id, unfinished, load);
@@ -185,50 +190,19 @@ impl Lead<'_> {
         })
     }
 
-    /// All unfinished work: the `foreign` operations, what the transitions have left, their fencings, and what lost members had begun.
-    pub(super) fn unfinished(&self, mut foreign: Vec<Unfinished>) -> Vec<Unfinished> {
-        foreign.extend(self.c.planner.work(&|action| self.may_begin(action)));
-        let fenced = self.c.fencing.decided_targets();
-        foreign.extend(fenced.map(|node| Unfinished::fencing(node)));
-        let facts = &self.local.facts;
-        // The proof that a remote or guest node is down may need operations of resources, which must not wait for it in turn.
-        let members = facts.state.members.keys();
-        let members = members.filter(|node| !facts.state.is_remote(node));
-        for node in members.filter(|node| facts.standing(node) == Standing::Unclean) {
-            let pending = self.pending_on(node);
-            foreign.extend(pending.map(|(resource, entry)| {
-                Unfinished::reported(node, resource, entry, Source::Lost)
-            }));
-        }
-        foreign
+    fn settle_announcements(&mut self) {
+        let (planner, orders) = (&self.c.planner, &self.c.orders);
+        self.c.announcements.settle(|| {
+            let open = planner.open_notifications().map(|it| &it.attributes);
+            open.chain(orders.unacknowledged().map(|it| &it.parameters))
+        });
     }
 
-    /// The operations in progress that an earlier coordinator has ordered, or that this one has given up on.
-    pub(super) fn foreign_operations(&self) -> (Vec<Unfinished>, Load) {
-        let (mut all, mut load) = (Vec::new(), Load::default());
-        if broken::is(Breakage::DecideWithoutAnswer) {
-            return (all, load);
-        }
-        let facts = &self.local.facts;
-        let nodes = facts.state.members.keys();
-        for node in nodes.filter(|n| self.is_ready(n) || facts.standing(n) == Standing::Online) {
-            for (resource, entry) in self.pending_on(node) {
-                let key = entry.attr("transition-key").unwrap_or_default();
-                if self.c.orders.with_key(node, key).is_none() {
-                    load.add_pending(node, entry);
-                    all.push(Unfinished::reported(node, resource, entry, Source::Foreign));
-                }
-            }
-        }
-        (all, load)
-    }
-
-    /// The entries of the operations that a node has last reported as in progress, each with its resource.
-    fn pending_on(&self, node: &NodeName) -> impl Iterator<Item = (&str, &Element)> {
-        let status = self.local.facts.status_of(node).into_iter();
-        let histories = status.flat_map(|it| it.resources.pending());
-        histories
-            .flat_map(|(resource, it)| history::pending(it).map(|entry| (resource.as_str(), entry)))
+    /// Tells the members which notifications are owed, because the next coordinator must send them.
+    pub(in crate::lead) fn tell_unannounced(&mut self) {
+        self.settle_announcements();
+        let owed = self.c.announcements.published();
+        self.local.publish(Attribute::Unannounced(owed));
     }
 
     /// Takes over a decision of the scheduler.
@@ -249,16 +223,21 @@ impl Lead<'_> {
         let actions = decision.graph.synapses.iter().flat_map(|s| &s.actions);
         let last_foreseen =
             Vec::from_iter(actions.filter(|a| self.calls_for_more(a)).map(|a| a.id));
+        let fenced = Vec::from_iter(decision.fencing.keys().cloned());
         let Some((transition, actions)) = self.c.planner.accept(run, decision, latest_s) else {
             return;
         };
         let id = transition.id;
         transition.node_limit = node_limit;
-        self.c.notified.keep_planned(transition.graph());
-
         transition.call_for_more_after(last_foreseen);
-
-        self.c.announcements.planned();
+        self.c.notified.keep_planned(transition.graph());
+        let is_to_be_fenced = |node: &str| fenced.iter().any(|it| it == node);
+        self.c
+            .announcements
+            .planned(transition.graph(), is_to_be_fenced);
+        if self.c.planner.has_former_ties() {
+            self.c.waits_due_ms = Some(0);
+        }
         self.c
             .unproven
             .tell_unfenceable(&self.local.facts, &self.c.planner, &mut self.local.out);
@@ -307,9 +286,8 @@ impl Lead<'_> {
 
     /// Reports once that a transition has ended.
     pub(in crate::lead) fn report_ends_of_transitions(&mut self) {
-        let mut transitions = self.c.planner.lend();
-        let outcomes = planner::outcomes(&mut transitions, &|action| self.may_begin(action));
-        self.c.planner.take_back(transitions);
+        let stranded = self.c.planner.stranded(&|action| self.may_begin(action));
+        let outcomes = self.c.planner.outcomes(&stranded);
         let commands = outcomes.into_iter().map(Command::Transition);
         self.local.out.extend(commands);
     }

@@ -1,6 +1,7 @@
 //! Sends the actions of a transition to the nodes that execute them, and matches the results.
 
 use crate::{
+    attributes::NOTIFYING,
     cause::THE_CLUSTER,
     command::{AgentAction, NO_RESULT, Severity},
     document::Standing,
@@ -10,13 +11,16 @@ use crate::{
     journal::JournalRecord,
     lead::Lead,
     message::OrderKind,
-    request::PRIVATE,
+    request::{PRIVATE, UTILIZATION},
     transition::{agent_action, fail_offset},
     v2::Message,
 };
 use cib::Element;
 use cib::fencing::Action as Fence;
-use scheduler::graph::{Action, ActionKind};
+use scheduler::{
+    News,
+    graph::{Action, ActionKind},
+};
 use std::collections::BTreeMap;
 
 /// Time-out for fencing if the transition graph gives none.
@@ -25,26 +29,13 @@ const DEFAULT_FENCING_MS: u64 = 60_000;
 impl Lead<'_> {
     /// Starts every action that may start now.
     pub(in crate::lead) fn dispatch(&mut self) {
-        for at in 0..self.c.planner.transitions().len() {
-            while let Some((id, begun)) = self.begin_actions(at) {
-                for action in begun {
-                    self.carry_out(id, &action);
-                }
+        let now_ms = self.local.facts.ms();
+        while let Some(turn) = self.c.planner.next_turn(now_ms, &|it| self.may_begin(it)) {
+            if let Some((transition, action)) = self.c.planner.take_turn(turn) {
+                self.c.announcements.note_order(&action);
+                self.carry_out(transition, &action);
             }
         }
-    }
-
-    /// Returns the id of the transition at a position and the actions that begin there, if any do.
-    fn begin_actions(&mut self, at: usize) -> Option<(u64, Vec<Action>)> {
-        let transition = self.c.planner.transitions().get(at)?;
-        transition.open_actions().next()?;
-        let id = transition.id;
-        let others = self.c.planner.load_beside(id);
-        let mut transitions = self.c.planner.lend();
-        let transition = transitions.get_mut(at);
-        let begun = transition.map(|t| t.begin_beside(&others, &|action| self.may_begin(action)));
-        self.c.planner.take_back(transitions);
-        Some((id, begun.filter(|begun| !begun.is_empty())?))
     }
 
     /// Completes or fails an action.
@@ -319,6 +310,11 @@ impl Lead<'_> {
     }
 
     fn end_order(&mut self, number: u64, result: Result<(), &str>) {
+        self.end_order_with(number, result, None);
+    }
+
+    /// Ends an order. Its failure concerns all plans, unless it is only `news` of one resource.
+    fn end_order_with(&mut self, number: u64, result: Result<(), &str>, news: Option<News>) {
         let Some(sent) = self.c.orders.remove(number) else {
             return;
         };
@@ -328,7 +324,10 @@ impl Lead<'_> {
         if let Err(reason) = result
             && sent.step.is_some()
         {
-            self.c.dirty(reason);
+            match news {
+                Some(news) => self.c.planner.note_news(news, reason),
+                None => self.c.dirty(reason),
+            }
         }
         if let Some(work) = sent.work {
             self.work_order_over(work, result);
@@ -406,6 +405,8 @@ impl Lead<'_> {
                 JournalRecord::Resource { resource, xml: None } => {
                     !self.local.facts.is_configured(resource) && self.c.orders.is_ordered(node, |k| matches!(k, OrderKind::Forget { resource: r } if r == resource))
                 }
+                // A notification of an earlier coordinator has ended.
+                JournalRecord::Attribute { name, .. } if name == NOTIFYING => false,
                 JournalRecord::Attribute { name, .. } if name.starts_with(PRIVATE) => continue,
                 JournalRecord::Attribute { name, value } => self.c.orders.is_ordered(node, |k| {
                     value.is_none() && matches!(k, OrderKind::SetAttribute { name: n, value: None } if n == name)
@@ -413,7 +414,11 @@ impl Lead<'_> {
                 _ => true,
             };
             if (!expected || whole) && self.local.facts.standing(node) != Standing::Offline {
-                self.node_changed(node, &format!("has a new status: {}", described(change)));
+                let what = format!("has a new status: {}", described(change));
+                match news_in(change).filter(|_| !whole) {
+                    Some(news) => self.news_of(node, news, &what),
+                    None => self.node_changed(node, &what),
+                }
             }
         }
         self.settle_orders(node);
@@ -479,10 +484,26 @@ impl Lead<'_> {
                 if node != self.local.facts.me() && !is_probe {
                     self.log(Severity::Warning, text.clone());
                 }
-                self.end_order(number, Err(&text));
+                let news = News::Resource(resource.to_owned());
+                self.end_order_with(number, Err(&text), Some(news));
             }
         }
         true
+    }
+}
+
+/// Returns `None` if the change may concern any resource.
+fn news_in(change: &JournalRecord) -> Option<News> {
+    match change {
+        JournalRecord::Resource {
+            resource,
+            xml: Some(_),
+        } => Some(News::Resource(resource.clone())),
+        JournalRecord::Attribute { name, .. } => {
+            let is_plain = !name.starts_with(PRIVATE) && !name.starts_with(UTILIZATION);
+            is_plain.then(|| News::Attribute(name.clone()))
+        }
+        _ => None,
     }
 }
 

@@ -260,6 +260,8 @@ impl Local {
             self.publish(Attribute::Doubts(DoubtList::default()));
             self.publish(Attribute::TakenForStopped(BTreeSet::new()));
             self.publish(Attribute::Waits(Vec::new()));
+            self.publish(Attribute::Ties(scheduler::Ties::default()));
+            self.publish(Attribute::Unannounced(Vec::new()));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The notifications that have been delivered before an operation which has not been carried out yet.
 //!
-//! News aborts every transition, also between a notification and its operation. If the next transition notified again, news that comes
+//! News about a clone aborts its plan, also between a notification and its operation. If the next transition notified again, news that comes
 //! more often than a notification takes would put off a promotion for ever. So the same notification is not repeated while every
 //! decision plans it anew, and nothing else has happened to its resource.
 

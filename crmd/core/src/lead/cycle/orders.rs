@@ -1,6 +1,7 @@
 //! The orders that the coordinator has given and that have not ended, and when each is sent again.
 
 use crate::{
+    command::AgentAction,
     executor::ends_by_message,
     ids::{NodeName, Stamp},
     invariant::{Checked, ensure},
@@ -112,6 +113,15 @@ impl Orders {
     pub(in crate::lead) fn numbers(&self, matches: impl Fn(&Sent) -> bool) -> Vec<u64> {
         let orders = self.orders.iter().filter(|(_, sent)| matches(sent));
         orders.map(|(number, _)| *number).collect()
+    }
+
+    /// The operations that their nodes have not acknowledged.
+    pub(in crate::lead) fn unacknowledged(&self) -> impl Iterator<Item = &AgentAction> {
+        let sent = self.orders.values().filter(|sent| !sent.taken);
+        sent.filter_map(|sent| match &sent.order.kind {
+            OrderKind::Run { action, .. } => Some(action),
+            _ => None,
+        })
     }
 
     /// The orders to a node whose effects are in its status with this stamp.

@@ -1,22 +1,31 @@
 //! The last decision of the scheduler, its transition, and whether another decision is needed.
 //!
-//! *News* makes a decision out of date. Every transition is then aborted, and the scheduler runs at once. It also runs when work that
-//! it could not plan beyond has ended. That is no news for other resources, so it aborts nothing: two services would otherwise
-//! interrupt each other for ever between a notification and its action.
+//! *News* makes a decision out of date. The plans that it concerns are then aborted, and the scheduler runs at once. News of a history
+//! or of an attribute concerns only some families; anything else concerns all. The scheduler also runs when work that it could not
+//! plan beyond has ended. That is no news for other resources, so it aborts nothing: two services would otherwise interrupt each
+//! other for ever between a notification and its action.
 //!
 //! Earlier transitions stay until they have finished what is theirs. A resource has actions in only one transition at a time.
 
 mod inspect;
+mod queue;
 
-use super::unfinished::{Related, Source, Unfinished};
+use super::unfinished::{self, Source, Unfinished};
 use crate::{
-    command::{Progress, RunId},
+    command::RunId,
     ids::NodeName,
     invariant::{Checked, ensure},
-    transition::{Gate, Load, Transition},
+    member::Facts,
+    transition::{Gate, Load, Transition, is_fencing},
 };
-use scheduler::{Causes, Decision, Family, Stuck};
-use std::collections::{BTreeMap, BTreeSet};
+use scheduler::{
+    Causes, Decision, Family, News, Relations, Stage, Stuck, Ties, Waits, Work, base_name,
+    graph::{Action, Graph},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// The longest time for which a second look at completed actions waits for the end of the others.
 const REVIEW_MS: u64 = 1_000;
@@ -29,13 +38,17 @@ pub(in crate::lead) struct Planner {
     run: Option<Run>,
     /// The last one is the current one.
     transitions: Vec<Transition>,
-    related: Related,
+    waits: Waits,
     /// What was unfinished when the scheduler last began to run.
     unfinished: Vec<Unfinished>,
     /// The part of that which no transition counts.
     foreign_load: Load,
-    /// The families that the last decision has left alone because an aborted transition had work for them.
+    /// The families that the last decision has left alone because an aborted plan had work for them.
     awaited: BTreeSet<Option<Family>>,
+    /// The operations of valid plans for which the last decision has left other families alone.
+    causes: BTreeSet<Operation>,
+    /// The last decision was made during the first half of a migration whose second half no plan has.
+    has_lone_migration: bool,
     /// The last decision withholds actions on a node that is being fenced.
     awaits_fencing: bool,
     /// When completed actions get a second look, at the latest.
@@ -52,17 +65,31 @@ pub(in crate::lead) struct Planner {
     recheck_at_s: Option<i64>,
 }
 
+/// The name of a resource without its instance number, and that of an operation.
+type Operation = (String, String);
+
 #[derive(Clone, Debug)]
 struct Run {
     id: RunId,
+    /// News is the reason for it.
+    follows_news: bool,
+    /// There has been news since it began that concerns all.
     stale: bool,
+    /// The other news since it began.
+    news: BTreeSet<News>,
+    /// What has ended since it began.
+    ended: BTreeSet<Operation>,
     causes: Option<Causes>,
 }
 
 impl Planner {
     /// What always holds.
     pub(crate) fn check(&self) -> Checked {
-        let holds = self.run.iter().all(|run| run.stale == self.dirty.is_some());
+        let has_news = |run: &Run| run.stale || !run.news.is_empty();
+        let holds = self
+            .run
+            .iter()
+            .all(|run| has_news(run) == self.dirty.is_some());
         ensure(holds, "a change during a calculation leads to another one")?;
         let mut owners = BTreeMap::new();
         let holds = self.transitions.iter().all(|t| {
@@ -75,22 +102,38 @@ impl Planner {
         ensure(holds, "one transition at a time works on a resource")
     }
 
-    /// `former`: the resources that have waited for each other under the previous coordinator.
-    pub(in crate::lead) fn new(former: Vec<BTreeSet<String>>) -> Self {
+    /// Takes over the ties that earlier coordinators have published.
+    pub(in crate::lead) fn new(facts: &Facts) -> Self {
+        let mut ties = Ties::default();
+        for node in facts.state.members.keys() {
+            ties.merge(facts.statuses().published(node).ties());
+        }
         Self {
             dirty: Some("a new coordinator".to_owned()),
-            related: Related::new(former),
+            waits: Waits::new(ties),
             ..Self::default()
         }
     }
 
-    /// Marks the last decision as out of date.
+    /// Marks the last decision as out of date, and aborts all plans.
     pub(crate) fn dirty(&mut self, reason: &str) {
-        for transition in &mut self.transitions {
-            transition.abort(reason);
-        }
+        self.transitions.iter_mut().for_each(Transition::abort);
         if let Some(run) = &mut self.run {
             run.stale = true;
+        }
+        self.dirty.get_or_insert_with(|| reason.to_owned());
+    }
+
+    /// Marks the last decision as out of date, and aborts the plans that news concerns.
+    pub(in crate::lead) fn note_news(&mut self, news: News, reason: &str) {
+        for transition in &mut self.transitions {
+            transition.abort_concerned(&news);
+        }
+        let relations = self.relations();
+        let concerns_all = relations.is_none_or(|it| it.concerned_by(&news).is_none());
+        if let Some(run) = &mut self.run {
+            run.stale |= concerns_all;
+            run.news.insert(news);
         }
         self.dirty.get_or_insert_with(|| reason.to_owned());
     }
@@ -115,7 +158,7 @@ impl Planner {
         if self.dirty.is_some() {
             return self.dirty.as_deref();
         }
-        let is_over = |t: &Transition| t.aborted().is_some() || t.is_over(gate);
+        let is_over = |t: &Transition| t.is_aborted() || t.is_over(gate);
         let is_due = |at_ms| at_ms <= now_ms || self.transitions.iter().all(is_over);
         if self.review_ms.is_some_and(is_due) {
             return Some("completed actions may require more");
@@ -124,12 +167,12 @@ impl Planner {
         has_ended.then_some("an operation that others waited for has ended")
     }
 
-    /// The families for which an aborted transition still has work.
+    /// The families for which an aborted plan still has work.
     fn busy(&self, gate: Gate<'_>) -> BTreeSet<Option<Family>> {
-        let aborted = self.transitions.iter().filter(|t| t.aborted().is_some());
-        let actions = aborted.flat_map(|t| t.remaining(gate));
+        let actions = self.transitions.iter();
+        let actions = actions.flat_map(|t| t.remaining_despite_abort(gate));
         let resources = actions.filter_map(|action| action.resource.as_ref());
-        resources.map(|it| self.related.family_of(&it.id)).collect()
+        resources.map(|it| self.family_of(&it.id)).collect()
     }
 
     /// Notes that the scheduler runs while this work is unfinished. `foreign_load` is the part that no transition has ordered.
@@ -140,10 +183,13 @@ impl Planner {
         foreign_load: Load,
     ) {
         (self.unfinished, self.foreign_load) = (unfinished, foreign_load);
-        (self.dirty, self.review_ms) = (None, None);
+        self.review_ms = None;
         self.run = Some(Run {
             id,
+            follows_news: self.dirty.take().is_some(),
             stale: false,
+            news: BTreeSet::new(),
+            ended: BTreeSet::new(),
             causes: None,
         });
     }
@@ -167,51 +213,102 @@ impl Planner {
         let causes = run.causes.map(|it| (it.failed_resources, it.relations));
         let (failed_resources, relations) = causes.unzip();
         self.failed_resources = failed_resources.unwrap_or_default();
-        self.related.update(relations, &self.unfinished);
+        let relations = relations.map(Arc::new);
+        if run.follows_news {
+            self.abort_outdated(&decision, relations.as_deref());
+        }
         self.last_transition += 1;
         self.recheck_at_s = decision.recheck_at_s.into_iter().chain(latest_s).min();
         self.fence_reasons = decision.fencing;
         self.left_alone = decision.left_alone;
         self.stuck = decision.stuck;
 
-        let mut transition = Transition::new(self.last_transition, decision.graph);
-        let held = self.related.held_up(&transition, &self.unfinished);
+        let mut graph = decision.graph;
+        if let Some(relations) = &relations {
+            self.unfinished
+                .extend(overdue_notifications(&graph, relations));
+            let work = unfinished::plain(&self.unfinished);
+            self.waits.update(relations.clone(), &mut graph, &work);
+        }
+        let mut transition = Transition::with_relations(self.last_transition, graph, relations);
+        let held = self.held_up(&transition, &self.unfinished);
         let actions = transition.withhold(|id| held.contains_key(&id));
+        run.news
+            .iter()
+            .for_each(|it| transition.abort_concerned(it));
+        self.transitions.push(transition);
+        self.await_work(&held);
+        if !self.causes.is_disjoint(&run.ended) {
+            self.review_ms = Some(0);
+        }
+        Some((self.transitions.last_mut()?, actions))
+    }
+
+    /// Aborts the earlier plans that news has made wrong in a way which only the scheduler knows, such as by `on-fail=standby`.
+    fn abort_outdated(&mut self, decision: &Decision, relations: Option<&Relations>) {
+        let mut fenced = decision.fencing.keys();
+        let fences_more = fenced.any(|node| !self.fence_reasons.contains_key(node));
+        let mut has_aborted = false;
+        for t in self.transitions.iter_mut().filter(|t| !t.is_aborted()) {
+            match relations.filter(|_| !fences_more) {
+                Some(relations) => has_aborted |= t.abort_unwanted(relations),
+                None => {
+                    has_aborted |= !t.is_over(&|_| true);
+                    t.abort();
+                }
+            }
+        }
+        if has_aborted {
+            self.dirty
+                .get_or_insert_with(|| "earlier plans are out of date".to_owned());
+        }
+    }
+
+    /// The actions of the last decision that must wait, each with the position of the first piece of work that holds it up.
+    fn held_up(&self, t: &Transition, work: &[Unfinished]) -> BTreeMap<u32, usize> {
+        if t.relations().is_some() {
+            return self.waits.held_up(t.graph(), &unfinished::plain(work));
+        }
+        // A shell that does not pass the relations on leaves all resources related.
+        let all = t.actions().filter(|it| !work.is_empty() && !is_fencing(it));
+        all.map(|action| (action.id, 0)).collect()
+    }
+
+    /// Notes which work must end before the next decision can do more than the last, whose actions are `held` up.
+    fn await_work(&mut self, held: &BTreeMap<u32, usize>) {
         let mut causes = held.values().filter_map(|at| self.unfinished.get(*at));
         self.awaits_fencing =
-            causes.any(|work| work.resource.is_none() || work.source == Source::Lost);
+            causes.any(|it| it.work.resource.is_none() || it.work.stage == Stage::Lost);
+        let of = |source: Source| self.unfinished.iter().filter(move |it| it.source == source);
+        let family_of = |it: &Unfinished| Some(self.family_of(it.work.name()?));
+        // What a valid plan is doing is in the last decision again, and need not be decided a third time.
+        let continued = of(Source::Continued).filter(|it| it.work.operation != "notify");
+        let continued = BTreeSet::from_iter(continued.filter_map(family_of));
+        let causes = held.iter().filter_map(|(id, at)| {
+            let resource = self.current()?.action(*id)?.resource.as_ref()?;
+            let cause = self.unfinished.get(*at)?;
+            let is_new = !continued.contains(&self.family_of(&resource.id));
+            let name = cause
+                .work
+                .name()
+                .filter(|_| is_new && cause.source == Source::Continued)?;
+            Some((name.to_owned(), cause.work.operation.clone()))
+        });
+        let (causes, awaited) = (
+            causes.collect(),
+            of(Source::Aborted).filter_map(family_of).collect(),
+        );
+        let mut lone = of(Source::Aborted).chain(of(Source::Foreign));
+        self.has_lone_migration = lone.any(|it| it.work.operation == "migrate_to");
+        (self.causes, self.awaited) = (causes, awaited);
         if !self.awaits_fencing {
-            self.unfinished.retain(|work| work.source != Source::Lost);
+            self.unfinished.retain(|it| it.work.stage != Stage::Lost);
         }
-        let aborted = self.unfinished.iter();
-        let aborted = aborted.filter(|work| work.source == Source::Aborted);
-        let resources = aborted.filter_map(|work| work.resource.as_deref());
-        self.awaited = resources.map(|it| self.related.family_of(it)).collect();
-        self.transitions.push(transition);
-        Some((self.transitions.last_mut()?, actions))
     }
 
     /// The transition with this id, if it has not ended.
     pub(in crate::lead) fn transition_mut(&mut self, id: u64) -> Option<&mut Transition> {
         self.transitions.iter_mut().find(|t| t.id == id)
-    }
-
-    /// Lends out the transitions, so that they can ask the coordinator which actions may begin.
-    pub(in crate::lead) fn lend(&mut self) -> Vec<Transition> {
-        std::mem::take(&mut self.transitions)
-    }
-
-    pub(in crate::lead) fn take_back(&mut self, transitions: Vec<Transition>) {
-        self.transitions = transitions;
-    }
-
-    /// What counts against the limits of a transition, besides its own actions.
-    pub(in crate::lead) fn load_beside(&self, id: u64) -> Load {
-        let mut load = self.foreign_load.clone();
-        let others = self.transitions.iter().filter(|t| t.id != id);
-        let actions = others.flat_map(Transition::under_way);
-        actions.for_each(|action| load.add_action(action));
-        load
     }
 
     /// Completes or fails an action. Returns whether a transition was waiting for it.
@@ -230,7 +327,30 @@ impl Planner {
         if calls_for_more || is_taken && self.unfinished.iter().any(is_continued) {
             self.review(now_ms);
         }
+        let ended = self.transition(transition).filter(|_| is_taken);
+        if let Some(operation) = ended.and_then(|t| self.ends_wait(t, t.action(action)?)) {
+            match &mut self.run {
+                Some(run) => _ = run.ended.insert(operation),
+                None => self.review_ms = Some(now_ms),
+            }
+        }
         is_taken
+    }
+
+    /// The operation of an action that has ended, if a decision waits for it or may do so. Notifications count as one.
+    fn ends_wait(&self, t: &Transition, action: &Action) -> Option<Operation> {
+        let operation_of = |it: &Action| {
+            let name = base_name(&it.resource.as_ref()?.id);
+            Some((name.to_owned(), it.operation.clone()))
+        };
+        let operation = operation_of(action)?;
+        let has_more = || {
+            let remaining = t.remaining(&|_| true).into_iter();
+            let mut notifications = remaining.filter(|it| it.operation == "notify");
+            notifications.any(|it| operation_of(it).as_ref() == Some(&operation))
+        };
+        let is_awaited = self.run.is_some() || self.causes.contains(&operation);
+        (is_awaited && !(action.operation == "notify" && has_more())).then_some(operation)
     }
 
     /// Ends the actions that have waited for the fencing of a node. Whatever follows directly continues, unless a decision has not
@@ -259,11 +379,10 @@ impl Planner {
     }
 }
 
-/// Returns the outcomes of the lent transitions that have just ended, and drops the earlier ones among them.
-pub(super) fn outcomes(transitions: &mut Vec<Transition>, gate: Gate<'_>) -> Vec<Progress> {
-    let outcomes = transitions.iter_mut().filter_map(|t| t.outcome(gate));
-    let outcomes = outcomes.collect();
-    let current = transitions.last().map(|t| t.id);
-    transitions.retain(|t| Some(t.id) == current || !t.is_over(&|_| true));
-    outcomes
+/// The notifications that a graph has for earlier operations. Its other actions wait for them as for any work.
+fn overdue_notifications(graph: &Graph, relations: &Relations) -> Vec<Unfinished> {
+    let actions = graph.synapses.iter().flat_map(|it| &it.actions);
+    let overdue = actions.filter(|it| relations.family_of_action(it.id).is_none());
+    let work = overdue.filter_map(|it| Work::of(it, Stage::Planned));
+    work.map(|it| Source::Continued.has(it)).collect()
 }

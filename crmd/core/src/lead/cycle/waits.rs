@@ -1,17 +1,22 @@
 //! Tells the members what each resource waits for, so that the tools can name it.
 //!
-//! A later coordinator reads there which resources were related, in case their constraint has been deleted since.
+//! They also learn under which constraints that work has begun, which a later coordinator needs if those have been deleted since.
 
-use super::{gate::Obstacle, unfinished::Source, unfinished::Unfinished};
+use super::{
+    gate::Obstacle,
+    unfinished::{Unfinished, awaited},
+};
 use crate::{
     attributes::Attribute,
     lead::Lead,
-    member::Facts,
     recovery_without_fencing::without_instance,
     transition::Transition,
     view::{Awaited, Wait},
 };
-use scheduler::graph::{Action, ActionKind};
+use scheduler::{
+    Stage, Ties, Work,
+    graph::{Action, ActionKind},
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The time between two reports, and before the first. Most work is over sooner, and is never reported.
@@ -21,27 +26,28 @@ impl Lead<'_> {
     /// Publishes the waits while the cluster is busy.
     pub(in crate::lead) fn tell_waits(&mut self) {
         let ms = self.local.facts.ms();
-        let waits = if self.c.planner.rests() {
+        let (waits, ties) = if self.c.planner.rests() {
             self.c.waits_due_ms = None;
-            Vec::new()
+            (Vec::new(), Ties::default())
         } else if *self.c.waits_due_ms.get_or_insert(ms + EVERY_MS) <= ms
             && self.c.planner.valid().next().is_some()
         {
             self.c.waits_due_ms = Some(ms + EVERY_MS);
-            self.waits()
+            let work = self.unfinished(self.foreign_operations().0);
+            (self.waits(&work), self.c.planner.ties(&work))
         } else {
             return;
         };
         self.local.publish(Attribute::Waits(waits));
+        self.local.publish(Attribute::Ties(ties));
     }
 
-    fn waits(&self) -> Vec<Wait> {
-        let work = self.unfinished(self.foreign_operations().0);
-        let withheld = self.c.planner.withheld(&work).into_iter();
+    fn waits(&self, work: &[Unfinished]) -> Vec<Wait> {
+        let withheld = self.c.planner.withheld(work).into_iter();
         // The scheduler plans for resources that are being changed, too.
-        let is_new = |action: &Action| !work.iter().any(|work| is_about(work, action));
+        let is_new = |action: &Action| !work.iter().any(|it| is_about(&it.work, action));
         let withheld = withheld.filter(|(action, _)| is_new(action));
-        let withheld = withheld.map(|(action, work)| (action, work.awaited()));
+        let withheld = withheld.map(|(action, it)| (action, awaited(&it.work)));
         let queued = self.c.planner.valid().flat_map(|t| self.queued(t));
         let mut named = BTreeSet::new();
         let mut waits: BTreeMap<Awaited, BTreeSet<String>> = BTreeMap::new();
@@ -61,9 +67,9 @@ impl Lead<'_> {
     /// The actions of a valid transition that have yet to begin, each with the first thing before it that has not ended.
     fn queued<'t>(&self, t: &'t Transition) -> Vec<(&'t Action, Awaited)> {
         let running = t.under_way().filter_map(|action| {
-            let work = Unfinished::of(action, Source::Continued);
-            let work = work.or_else(|| action.node.as_deref().map(Unfinished::fencing));
-            Some((action, work?.awaited()))
+            let work = Work::of(action, Stage::Begun);
+            let work = work.or_else(|| action.node.as_deref().map(Work::fencing));
+            Some((action, awaited(&work?)))
         });
         let open = t.open_actions().map(|it| (it, self.awaited_by(it)));
         let (mut queued, mut seen) = (Vec::new(), BTreeSet::new());
@@ -72,7 +78,7 @@ impl Lead<'_> {
             while let Some(action) = found.pop() {
                 if seen.insert(action.id) {
                     found.extend(t.followers(action.id));
-                    let is_waiting = t.is_waiting(action.id) && !follows_itself(first, action);
+                    let is_waiting = t.is_planned(action.id) && !follows_itself(first, action);
                     queued.extend(is_waiting.then(|| (action, awaited.clone())));
                 }
             }
@@ -113,25 +119,9 @@ fn follows_itself(first: &Action, then: &Action) -> bool {
 }
 
 /// Whether an action is for the very instance that has unfinished work which the status shows.
-fn is_about(work: &Unfinished, action: &Action) -> bool {
+fn is_about(work: &Work, action: &Action) -> bool {
     let is_copy = action.attributes.contains_key("CRM_meta_clone");
     work.resource.as_ref() == action.resource.as_ref().map(|it| &it.id)
         && !["monitor", "notify"].contains(&&*work.operation)
         && (!is_copy || action.node.as_ref() == Some(&work.node))
-}
-
-impl Facts {
-    /// The resources that have waited for an operation under earlier coordinators, together with the resource of that operation.
-    pub(in crate::lead) fn reported_relatives(&self) -> Vec<BTreeSet<String>> {
-        let members = self.state.members.keys();
-        let waits = members.flat_map(|node| self.statuses().published(node).waits());
-        let related = waits.filter_map(|mut wait| {
-            let Awaited::Operation { resource, .. } = wait.awaited else {
-                return None;
-            };
-            wait.resources.insert(resource);
-            Some(wait.resources)
-        });
-        related.collect()
-    }
 }

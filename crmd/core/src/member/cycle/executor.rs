@@ -11,6 +11,7 @@ mod events;
 mod forget;
 mod job;
 mod killed;
+mod notifications;
 mod outside;
 mod recovery;
 mod reports;
@@ -74,6 +75,8 @@ pub(crate) struct Executor {
     slots: BTreeMap<String, Slot>,
     /// Resources whose queues may contain operations.
     queued: BTreeSet<String>,
+    /// Resources that may have notifications of earlier terms.
+    notified: BTreeSet<String>,
     /// When a resource may have something due. It is checked at that time, since operations may have been cancelled.
     due: BTreeSet<(u64, String)>,
     running: BTreeMap<ExecId, String>,
@@ -172,6 +175,7 @@ impl Executor {
             void_below: 0,
             slots: BTreeMap::new(),
             queued: BTreeSet::new(),
+            notified: BTreeSet::new(),
             due: BTreeSet::new(),
             running: BTreeMap::new(),
             next_exec: incarnation << 32,
@@ -207,6 +211,7 @@ impl Executor {
             self.taken.clear();
             self.void_below = 0;
             self.drop_queued("a new coordinator has taken over");
+            self.inherit_notifications();
             out.push(Command::Journal(JournalRecord::Term(term)));
         }
         true
@@ -238,7 +243,10 @@ impl Executor {
 
     fn drop_orders(&mut self, reason: &str, which: impl Fn(u64) -> bool) {
         for slot in self.slots.values_mut() {
-            let stays = |job: &Job| job.order.as_ref().is_none_or(|(_, _, n)| !which(*n));
+            let stays = |job: &Job| {
+                job.order.as_ref().is_none_or(|(_, _, n)| !which(*n))
+                    || job.outlasts_its_term(self.term)
+            };
             let (kept, mut dropped): (VecDeque<Job>, VecDeque<Job>) =
                 slot.queue.drain(..).partition(stays);
             slot.queue = kept;

@@ -3,18 +3,22 @@
 //! It never decides what the graph should contain. After an abort, it starts only actions that must not be left out
 //! (notifications of completed actions), and actions in progress are completed.
 
+mod abort;
 mod load;
 
 use crate::{
     broken::{self, Breakage},
     command::{AgentAction, Progress},
 };
-use cib::fencing::Action as Fence;
 pub(crate) use load::Load;
-use scheduler::graph::{Action, ActionKind, Graph, Synapse};
+use scheduler::{
+    Relations, Urgency,
+    graph::{Action, ActionKind, Graph, Synapse},
+};
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
 };
 
 /// Actions with this priority are executed even after an abort: instances that were notified before a promotion are
@@ -30,6 +34,8 @@ pub(crate) struct Transition {
     /// Transition number in this coordinator's term.
     pub id: u64,
     graph: Graph,
+    /// Without them, it is one plan. With them, it has one for each family.
+    relations: Option<Arc<Relations>>,
     steps: BTreeMap<u32, Step>,
     /// For each synapse, the number of inputs that it still waits for.
     missing: Vec<usize>,
@@ -40,7 +46,7 @@ pub(crate) struct Transition {
     under_way: BTreeMap<u32, Option<u64>>,
     /// Maximum number of agent operations in progress on one node; 0: no limit.
     pub node_limit: usize,
-    aborted: Option<String>,
+    is_aborted: bool,
     /// Actions whose completion requires another decision.
     more: Vec<u32>,
     /// Actions that promote something.
@@ -53,6 +59,8 @@ pub(crate) struct Transition {
 #[derive(Clone, Debug)]
 struct Step {
     state: State,
+    /// The plan of its family is aborted.
+    is_aborted: bool,
     /// Its synapse, and its position there.
     at: (usize, usize),
     /// Synapses that wait for it.
@@ -69,8 +77,29 @@ enum State {
     Failed,
 }
 
-/// Sorts actions by start order: pseudo actions first, then by priority, then by id.
-type Rank = (Reverse<bool>, Reverse<i32>, u32);
+/// Sorts actions by start order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Rank {
+    class: Class,
+    priority: Reverse<i32>,
+    id: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Class {
+    Pseudo,
+    Migration,
+    NeverLeftOut,
+    Recovery,
+    Usual,
+}
+
+impl Rank {
+    /// The part that can be compared with a rank in another transition.
+    pub(crate) fn among_transitions(self) -> impl Ord {
+        (self.class, self.priority)
+    }
+}
 
 /// Whether an action only orders others. The fencing of a guest needs no device, but its end has to be committed.
 fn is_passed_at_once(action: &Action) -> bool {
@@ -95,6 +124,7 @@ fn steps(graph: &Graph) -> BTreeMap<u32, Step> {
         for (place, action) in s.actions.iter().enumerate() {
             let step = Step {
                 state: State::Waiting,
+                is_aborted: false,
                 at: (synapse, place),
                 next: Vec::new(),
             };
@@ -187,7 +217,16 @@ pub(crate) type Gate<'a> = &'a dyn Fn(&Action) -> bool;
 
 impl Transition {
     /// Creates a transition in which nothing has started.
-    pub(crate) fn new(id: u64, mut graph: Graph) -> Self {
+    pub(crate) fn new(id: u64, graph: Graph) -> Self {
+        Self::with_relations(id, graph, None)
+    }
+
+    /// The same with the relations of its decision.
+    pub(crate) fn with_relations(
+        id: u64,
+        mut graph: Graph,
+        relations: Option<Arc<Relations>>,
+    ) -> Self {
         look_before_promoting(&mut graph);
         let steps = steps(&graph);
         let known = |s: &Synapse| s.inputs.iter().filter(|id| steps.contains_key(id)).count();
@@ -202,7 +241,8 @@ impl Transition {
             under_way: BTreeMap::new(),
             end_reported: graph.synapses.is_empty(),
             node_limit: 0,
-            aborted: None,
+            is_aborted: false,
+            relations,
             graph,
         };
         let free = transition.missing.iter().enumerate();
@@ -218,6 +258,11 @@ impl Transition {
         &self.graph
     }
 
+    /// The relations of its decision.
+    pub(crate) fn relations(&self) -> Option<&Relations> {
+        self.relations.as_deref()
+    }
+
     /// Leaves actions to a later transition. Returns how many remain.
     pub(crate) fn withhold(&mut self, is_withheld: impl Fn(u32) -> bool) -> usize {
         let mut remaining = 0;
@@ -228,7 +273,7 @@ impl Transition {
             }
         }
         for ranks in self.open.values_mut() {
-            ranks.retain(|(_, _, id)| !is_withheld(*id));
+            ranks.retain(|rank| !is_withheld(rank.id));
         }
         self.end_reported = remaining == 0;
         remaining
@@ -237,53 +282,53 @@ impl Transition {
     /// Returns all actions that may start now, highest priority first, and marks them as in progress. Pseudo actions
     /// are completed immediately.
     pub(crate) fn begin(&mut self, gate: Gate<'_>) -> Vec<Action> {
-        self.begin_beside(&Load::default(), gate)
-    }
-
-    /// The same while operations that are not of this transition count against its limits.
-    pub(crate) fn begin_beside(&mut self, others: &Load, gate: Gate<'_>) -> Vec<Action> {
         let mut begun = Vec::new();
-        while let Some((rank, action)) = self.next(others, gate) {
-            let action = action.clone();
-            if let Some(ranks) = self.open.get_mut(&room_for(&action).map(str::to_owned)) {
-                ranks.remove(&rank);
-            }
-            if is_passed_at_once(&action) {
-                let passed = self.passed_as(action.id);
-                self.set(action.id, passed);
-                continue;
-            }
-            self.under_way.insert(action.id, None);
-            self.set(action.id, State::UnderWay);
-            begun.push(action);
+        while let Some(rank) = self.next(&Vec::from_iter(self.under_way()), &Load::default(), gate)
+        {
+            begun.extend(self.take(rank));
         }
         begun
     }
 
-    /// The action that starts next.
-    fn next(&self, others: &Load, gate: Gate<'_>) -> Option<(Rank, &Action)> {
-        if self.open.values().all(BTreeSet::is_empty) {
-            return None;
-        }
+    /// Begins an open action. Returns it, unless it is completed at once.
+    pub(crate) fn take(&mut self, rank: Rank) -> Option<Action> {
+        let action = self.action(rank.id)?;
+        let room = room_for(action).map(str::to_owned);
+        let action = (!is_passed_at_once(action)).then(|| action.clone());
+        self.open.get_mut(&room)?.remove(&rank);
+        let state = match action {
+            Some(_) => State::UnderWay,
+            None => self.passed_as(rank.id),
+        };
+        self.under_way
+            .extend(action.as_ref().map(|it| (it.id, None)));
+        self.set(rank.id, state);
+        action
+    }
+
+    /// The action that starts next, while the `busy` actions and `others` count against the limits.
+    pub(crate) fn next(&self, busy: &[&Action], others: &Load, gate: Gate<'_>) -> Option<Rank> {
         let limit = self.graph.batch_limit as usize;
-        // Calculated once: there are few of them, but thousands may be waiting.
-        let busy: Vec<&Action> = self.under_way().collect();
         let full = limit > 0 && busy.len() + others.total() >= limit;
         let has_room = |node: &str| {
             let there = busy.iter().filter(|a| room_for(a) == Some(node));
             !full && (self.node_limit == 0 || there.count() + others.on(node) < self.node_limit)
         };
-        let is_within_limits = |a: &Action| !full && self.may_migrate(a, &busy, others);
+        let is_within_limits = |a: &Action| !full && self.may_migrate(a, busy, others);
         let may_begin = |a: &Action| {
             is_passed_at_once(a) || ((a.operation == "stonith" || is_within_limits(a)) && gate(a))
         };
-        let queues = self.open.iter();
+        let queues = self.open.iter().filter(|(_, ranks)| !ranks.is_empty());
         let queues = queues.filter(|(node, _)| node.as_deref().is_none_or(has_room));
-        let firsts = queues.filter_map(|(_, ranks)| {
-            let mut open = ranks.iter().filter_map(|r| Some((*r, self.action(r.2)?)));
-            open.find(|(_, action)| may_begin(action))
-        });
-        firsts.min_by_key(|(rank, _)| *rank)
+        let mut first: Option<Rank> = None;
+        for (_, ranks) in queues {
+            let mut open = ranks
+                .iter()
+                .take_while(|it| first.is_none_or(|best| **it < best));
+            let found = open.find(|rank| self.action(rank.id).is_some_and(may_begin));
+            first = found.copied().or(first);
+        }
+        first
     }
 
     /// The state of a pseudo action when it is passed: it passes on the failure of its inputs.
@@ -324,25 +369,28 @@ impl Transition {
         let Some(synapse) = self.graph.synapses.get(place) else {
             return;
         };
-        if !self.is_wanted(synapse.priority) {
-            return;
-        }
-        let waits = |a: &&Action| {
-            let step = self.steps.get(&a.id);
-            step.is_some_and(|s| s.state == State::Waiting)
-        };
-        for action in synapse.actions.iter().filter(waits) {
-            let pseudo = action.kind == ActionKind::Pseudo;
-            let ranks = self
-                .open
-                .entry(room_for(action).map(str::to_owned))
-                .or_default();
-            ranks.insert((Reverse(pseudo), Reverse(synapse.priority), action.id));
+        for action in &synapse.actions {
+            if self.is_waiting(action.id) && self.is_wanted(action.id, synapse.priority) {
+                let rank = self.rank_of(action, synapse.priority);
+                let room = room_for(action).map(str::to_owned);
+                self.open.entry(room).or_default().insert(rank);
+            }
         }
     }
 
-    fn is_wanted(&self, priority: i32) -> bool {
-        self.aborted.is_none() || priority >= NEVER_LEFT_OUT
+    fn rank_of(&self, action: &Action, priority: i32) -> Rank {
+        let class = match self.relations().map(|it| it.urgency(action.id)) {
+            _ if action.kind == ActionKind::Pseudo => Class::Pseudo,
+            Some(Urgency::Migration) => Class::Migration,
+            _ if priority >= NEVER_LEFT_OUT => Class::NeverLeftOut,
+            Some(Urgency::Recovery) => Class::Recovery,
+            _ => Class::Usual,
+        };
+        Rank {
+            class,
+            priority: Reverse(priority),
+            id: action.id,
+        }
     }
 
     /// Whether `migration-limit` allows an action.
@@ -401,21 +449,6 @@ impl Transition {
         step.is_some_and(|s| s.state == State::Done)
     }
 
-    /// Aborts the transition: only actions that must not be left out still start.
-    pub(crate) fn abort(&mut self, reason: &str) {
-        if self.aborted.is_none() {
-            self.aborted = Some(reason.to_owned());
-            for ranks in self.open.values_mut() {
-                ranks.retain(|(_, Reverse(priority), _)| *priority >= NEVER_LEFT_OUT);
-            }
-        }
-    }
-
-    /// Why it was aborted, if it was.
-    pub(crate) fn aborted(&self) -> Option<&str> {
-        self.aborted.as_deref()
-    }
-
     /// The actions in progress.
     pub(crate) fn under_way(&self) -> impl Iterator<Item = &Action> + Clone {
         self.under_way.keys().filter_map(|id| self.action(*id))
@@ -424,7 +457,15 @@ impl Transition {
     /// The actions that can begin once the limits and the gate let them.
     pub(crate) fn open_actions(&self) -> impl Iterator<Item = &Action> {
         let ranks = self.open.values().flatten();
-        ranks.filter_map(|(_, _, id)| self.action(*id))
+        ranks.filter_map(|rank| self.action(rank.id))
+    }
+
+    /// The first of them. These include all that must not be left out.
+    pub(crate) fn open_and_urgent(&self) -> impl Iterator<Item = &Action> {
+        let is_urgent = |rank: &&Rank| rank.class <= Class::NeverLeftOut;
+        let queues = self.open.values();
+        let ranks = queues.flat_map(move |ranks| ranks.iter().take_while(is_urgent));
+        ranks.filter_map(|rank| self.action(rank.id))
     }
 
     /// All its actions.
@@ -434,9 +475,21 @@ impl Transition {
 
     /// The actions in progress, and those that will still begin if these succeed. The gate counts only after an abort.
     pub(crate) fn remaining(&self, gate: Gate<'_>) -> Vec<&Action> {
-        let may_begin = |a: &&Action| self.aborted.is_none() || is_passed_at_once(a) || gate(a);
-        let open = self.open_actions().filter(may_begin);
-        let mut remaining = Vec::from_iter(self.under_way().chain(open));
+        let open = self.open_actions().filter(|it| self.may_come(it, gate));
+        self.reached_from(self.under_way().chain(open).collect(), &|_| true)
+    }
+
+    /// Whether an open action is going to begin. After an abort, nobody waits for a node that is missing.
+    fn may_come(&self, action: &Action, gate: Gate<'_>) -> bool {
+        !self.has_aborted(action.id) || is_passed_at_once(action) || gate(action)
+    }
+
+    /// Adds to some actions those that `count`, and that will begin if they succeed.
+    fn reached_from<'t>(
+        &'t self,
+        mut remaining: Vec<&'t Action>,
+        counts: &dyn Fn(u32) -> bool,
+    ) -> Vec<&'t Action> {
         let mut passed: BTreeMap<usize, usize> = BTreeMap::new();
         let mut at = 0;
         while let Some(step) = remaining.get(at).and_then(|a| self.steps.get(&a.id)) {
@@ -445,10 +498,13 @@ impl Transition {
                 let inputs = passed.entry(*place).or_default();
                 *inputs += 1;
                 let synapse = self.graph.synapses.get(*place);
-                let synapse = synapse.filter(|s| self.is_wanted(s.priority));
-                let synapse = synapse.filter(|_| self.missing.get(*place) == Some(&*inputs));
-                let actions = synapse.into_iter().flat_map(|s| &s.actions);
-                remaining.extend(actions.filter(|a| self.is_waiting(a.id)));
+                let Some(synapse) = synapse.filter(|_| self.missing.get(*place) == Some(&*inputs))
+                else {
+                    continue;
+                };
+                remaining.extend(synapse.actions.iter().filter(|a| {
+                    self.is_waiting(a.id) && self.is_wanted(a.id, synapse.priority) && counts(a.id)
+                }));
             }
         }
         remaining
@@ -463,24 +519,6 @@ impl Transition {
     pub(crate) fn is_withheld(&self, id: u32) -> bool {
         let step = self.steps.get(&id);
         step.is_some_and(|s| s.state == State::Withheld)
-    }
-
-    /// After an abort, gives up what the next transition must not meet: the notifications for nodes that are missing, and a fencing
-    /// that nothing here waits for. That fencing goes on, and the next transition waits for it instead.
-    pub(crate) fn hand_over(&mut self, gate: Gate<'_>) {
-        if self.aborted.is_none() {
-            return;
-        }
-        let gated = self.open_actions();
-        let gated = gated.filter(|a| !is_passed_at_once(a) && !gate(a));
-        let gated = BTreeSet::from_iter(gated.map(|a| a.id));
-        for ranks in self.open.values_mut() {
-            ranks.retain(|(_, _, id)| !gated.contains(id));
-        }
-        let fences = |a: &&Action| is_fencing(a) && Fence::of(a.fencing()).fences();
-        if self.remaining(gate).iter().all(fences) {
-            self.under_way.clear();
-        }
     }
 
     /// An action by id.
@@ -508,16 +546,9 @@ impl Transition {
         self.under_way.values().flatten().copied().min()
     }
 
-    /// Whether nothing is in progress and nothing more can start. The gate counts only after an abort: then nobody
-    /// waits for a node that is missing.
+    /// Whether nothing is in progress and nothing more can start. The gate counts only after an abort.
     pub(crate) fn is_over(&self, gate: Gate<'_>) -> bool {
-        let whatever: Gate<'_> = &|_| true;
-        let gate = if self.aborted.is_some() {
-            gate
-        } else {
-            whatever
-        };
-        self.under_way.is_empty() && self.next(&Load::default(), gate).is_none()
+        self.under_way.is_empty() && !self.open_actions().any(|it| self.may_come(it, gate))
     }
 
     /// Returns the outcome once the transition has ended; only the first time.

@@ -3,11 +3,10 @@
 use super::Planner;
 use crate::{
     ids::NodeName,
-    lead::cycle::unfinished::{Source, Unfinished},
-    recovery_without_fencing::without_instance,
+    lead::cycle::unfinished::{self, Source, Unfinished},
     transition::{Gate, Transition, migration_ends},
 };
-use scheduler::{Stuck, graph::Action};
+use scheduler::{Family, Relations, Stage, Stuck, Ties, Work, graph::Action};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Planner {
@@ -28,7 +27,33 @@ impl Planner {
 
     /// Those that are not aborted.
     pub(in crate::lead) fn valid(&self) -> impl Iterator<Item = &Transition> {
-        self.transitions.iter().filter(|t| t.aborted().is_none())
+        self.transitions.iter().filter(|t| !t.is_aborted())
+    }
+
+    /// The relations of the last decision.
+    pub(super) fn relations(&self) -> Option<&Relations> {
+        self.current()?.relations()
+    }
+
+    /// Returns `None` for all resources that the last decision did not know.
+    pub(super) fn family_of(&self, resource: &str) -> Option<Family> {
+        self.relations()?.family_of(resource)
+    }
+
+    /// Whether two names are those of one resource, or of two in one family.
+    pub(in crate::lead) fn are_kin(&self, one: &str, other: &str) -> bool {
+        let family = self.family_of(one);
+        one == other || family.is_some() && family == self.family_of(other)
+    }
+
+    /// The constraints under which this work has begun.
+    pub(in crate::lead) fn ties(&self, work: &[Unfinished]) -> Ties {
+        self.waits.ties(&unfinished::plain(work))
+    }
+
+    /// Whether some work has begun under a constraint that may have been deleted since.
+    pub(in crate::lead) fn has_former_ties(&self) -> bool {
+        self.waits.has_former_ties()
     }
 
     /// What earlier transitions still have to do.
@@ -78,10 +103,10 @@ impl Planner {
     pub(in crate::lead) fn unfinished_resources(&self) -> BTreeSet<&str> {
         let current = self.current().map(Transition::unfinished_resources);
         let mut names = current.unwrap_or_default();
-        let work = self.unfinished.iter();
-        let work = work.filter_map(|work| work.resource.as_deref());
-        names.extend(work.map(without_instance));
-        names.extend(self.related.members(&self.awaited));
+        names.extend(self.unfinished.iter().filter_map(|it| it.work.name()));
+        let relations = self.relations().filter(|_| !self.awaited.is_empty());
+        let all = relations.into_iter().flat_map(Relations::resources);
+        names.extend(all.filter_map(|(name, of)| self.awaited.contains(&Some(of)).then_some(name)));
         names
     }
 
@@ -98,17 +123,31 @@ impl Planner {
     pub(in crate::lead) fn work(&self, gate: Gate<'_>) -> Vec<Unfinished> {
         let (mut running, mut planned) = (Vec::new(), Vec::new());
         for t in &self.transitions {
-            let source = t.aborted().map_or(Source::Continued, |_| Source::Aborted);
+            let aborted = t.remaining_despite_abort(gate).into_iter();
+            let aborted = BTreeSet::from_iter(aborted.map(|it| it.id));
             for action in t.remaining(gate) {
-                let list = match t.is_waiting(action.id) {
-                    true => &mut planned,
-                    false => &mut running,
+                let (list, stage) = match t.is_waiting(action.id) {
+                    true => (&mut planned, Stage::Planned),
+                    false => (&mut running, Stage::Begun),
                 };
-                list.extend(Unfinished::of(action, source));
+                let source = match aborted.contains(&action.id) {
+                    true => Source::Aborted,
+                    false => Source::Continued,
+                };
+                list.extend(Work::of(action, stage).map(|work| source.has(work)));
             }
         }
         running.append(&mut planned);
         running
+    }
+
+    /// The notifications that wait only for the limits and the gate.
+    pub(in crate::lead) fn open_notifications(&self) -> impl Iterator<Item = &Action> {
+        let open = self
+            .transitions
+            .iter()
+            .flat_map(Transition::open_and_urgent);
+        open.filter(|action| action.operation == "notify")
     }
 
     /// The withheld actions of the current transition, each with the piece of this work that it waits for.
@@ -119,7 +158,7 @@ impl Planner {
         let Some(t) = self.current() else {
             return Vec::new();
         };
-        let held = self.related.held_up(t, work).into_iter();
+        let held = self.held_up(t, work).into_iter();
         let held = held.filter(|(id, _)| t.is_withheld(*id));
         held.filter_map(|(id, cause)| t.action(id).zip(work.get(cause)))
             .collect()
@@ -128,7 +167,7 @@ impl Planner {
     /// Whether a resource had an operation in progress at the last decision whose result no transition expects.
     pub(in crate::lead) fn awaits(&self, resource: &str) -> bool {
         let mut work = self.unfinished.iter();
-        work.any(|it| it.source == Source::Foreign && it.resource.as_deref() == Some(resource))
+        work.any(|it| it.source == Source::Foreign && it.work.resource.as_deref() == Some(resource))
     }
 
     /// When an action is overdue, or completed ones get a second look.

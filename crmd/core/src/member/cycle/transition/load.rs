@@ -1,8 +1,7 @@
-//! Counts operations in progress for `batch-limit`, `node-action-limit` and `migration-limit`.
+//! Counts the operations in progress that no transition has, for `batch-limit`, `node-action-limit` and `migration-limit`.
 
-use super::{is_migration, migrates, migration_ends, room_for};
+use super::migrates;
 use cib::Element;
-use scheduler::graph::Action;
 use std::collections::BTreeMap;
 
 /// A number of operations in progress.
@@ -15,24 +14,21 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// Counts an action of a transition.
-    pub(crate) fn add_action(&mut self, action: &Action) {
-        let ends = is_migration(action).then(|| migration_ends(action));
-        self.add(room_for(action), ends.unwrap_or_default());
+    /// Counts a notification on a node.
+    pub(crate) fn add_notification(&mut self, node: &str) {
+        self.add(node, Vec::new());
     }
 
     /// Counts an operation that the history of a node shows as pending.
     pub(crate) fn add_pending(&mut self, node: &str, entry: &Element) {
         let ends = ["migrate_source", "migrate_target"].into_iter();
         let ends = ends.filter(|_| entry.attr("operation").is_some_and(migrates));
-        self.add(Some(node), ends.filter_map(|end| entry.attr(end)).collect());
+        self.add(node, ends.filter_map(|end| entry.attr(end)).collect());
     }
 
-    fn add(&mut self, node: Option<&str>, migration_ends: Vec<&str>) {
+    fn add(&mut self, node: &str, migration_ends: Vec<&str>) {
         self.total += 1;
-        if let Some(node) = node {
-            *self.by_node.entry(node.to_owned()).or_default() += 1;
-        }
+        *self.by_node.entry(node.to_owned()).or_default() += 1;
         for end in migration_ends {
             *self.migrations.entry(end.to_owned()).or_default() += 1;
         }

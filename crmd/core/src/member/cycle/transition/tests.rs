@@ -154,7 +154,7 @@ fn failures_abort_and_limits_hold() {
     t.fail(1);
     assert_eq!(ids(&t.begin(&|a| a.id != 2)), [0u32; 0], "gated");
     assert!(!t.is_over(&|_| true), "2 may still begin");
-    t.abort("why");
+    t.abort();
     assert!(t.is_over(&|_| true));
     assert!(t.begin(&|_| true).is_empty());
 }
@@ -171,7 +171,7 @@ fn who_was_told_before_a_promotion_is_told_after_it_whatever_changes() {
         ]),
     );
     assert_eq!(ids(&t.begin(&|_| true)), [1]);
-    t.abort("the promotion changed the configuration");
+    t.abort();
     t.complete(1);
     assert!(!t.is_over(&|_| true));
     assert!(t.is_over(&|_| false), "its node is gone");
@@ -192,7 +192,7 @@ fn who_was_told_before_a_promotion_is_told_that_it_is_over_though_it_failed() {
     let mut t = Transition::new(1, g);
     assert_eq!(ids(&t.begin(&|_| true)), [1]);
     t.fail(1);
-    t.abort("a promotion failed");
+    t.abort();
     let begun = ids(&t.begin(&|_| true));
     assert_eq!(
         begun,

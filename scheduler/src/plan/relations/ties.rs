@@ -1,0 +1,235 @@
+//! Orderings and colocations as each of their two resources sees them, and which actions they hold up.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Index, Name, Relations};
+use crate::model::{ActIx, Cluster, End, Relation, Role, RscIx, Task, ar};
+
+/// An operation that changes the role of a resource on a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Change {
+    Start,
+    Stop,
+    Promote,
+    Demote,
+}
+
+impl Change {
+    pub(crate) fn of(task: Task) -> Option<Self> {
+        match task {
+            Task::Start | Task::Running | Task::ReloadAgent => Some(Self::Start),
+            Task::Stop | Task::Stopped => Some(Self::Stop),
+            Task::Promote | Task::Promoted => Some(Self::Promote),
+            Task::Demote | Task::Demoted => Some(Self::Demote),
+            _ => None,
+        }
+    }
+
+    fn inverse(self) -> Self {
+        match self {
+            Self::Start => Self::Stop,
+            Self::Stop => Self::Start,
+            Self::Promote => Self::Demote,
+            Self::Demote => Self::Promote,
+        }
+    }
+
+    pub(crate) fn brings_up(self) -> bool {
+        matches!(self, Self::Start | Self::Promote)
+    }
+
+    fn is_of_role(self) -> bool {
+        matches!(self, Self::Promote | Self::Demote)
+    }
+}
+
+/// A constraint between a resource and another.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Tie {
+    pub(crate) other: Name,
+    pub(crate) kind: TieKind,
+}
+
+/// What the other resource is to this one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum TieKind {
+    /// Its change `then` is ordered after this one's change `first`.
+    Follower { first: Change, then: Change },
+    /// Its change `first` is ordered before this one's change `then`.
+    Leader {
+        first: Change,
+        then: Change,
+        strength: Strength,
+    },
+    /// It is placed with this one.
+    Dependent(Reach),
+    /// This one is placed with it.
+    Primary(Reach),
+    /// One of the two avoids the other.
+    Rival(Reach),
+    /// They were in one family.
+    Part,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Strength {
+    Optional,
+    Mandatory,
+    Serialize,
+}
+
+/// Which changes of its primary matter for a colocation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Reach {
+    /// Those on the node of the other resource's operation.
+    Node,
+    /// Those on all nodes.
+    Everywhere,
+    /// The promotions and demotions on all nodes.
+    Role,
+}
+
+/// A change of one of the two resources.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Step<'a> {
+    pub(crate) change: Change,
+    pub(crate) node: &'a str,
+    /// The resource is a clone of which another instance runs and stays.
+    pub(crate) is_one_of_several: bool,
+}
+
+impl TieKind {
+    /// Whether a planned step of the other resource waits for an unfinished one of this resource.
+    pub(crate) fn holds_up(self, unfinished: Step<'_>, planned: Step<'_>) -> bool {
+        let (mine, theirs) = (unfinished.change, planned.change);
+        let is_same_node = unfinished.node == planned.node;
+        // What needs a clone can do without its instance on another node.
+        let is_spare = |step: Step<'_>, change| {
+            step.change == change && step.is_one_of_several && !is_same_node
+        };
+        let is_undone = !is_spare(unfinished, Change::Stop) && !is_spare(planned, Change::Stop);
+        let reaches = |reach, primary: Change| match reach {
+            Reach::Node => is_same_node && !primary.is_of_role(),
+            Reach::Everywhere => !primary.is_of_role(),
+            Reach::Role => primary.is_of_role(),
+        };
+        match self {
+            Self::Follower { first, then } => {
+                theirs == then && (mine == first || mine == first.inverse() && is_undone)
+            }
+            Self::Leader {
+                first,
+                then,
+                strength,
+            } => {
+                let is_late = match strength {
+                    Strength::Optional => false,
+                    // It would have restarted this resource.
+                    Strength::Mandatory => first.brings_up() && !is_spare(planned, Change::Start),
+                    Strength::Serialize => true,
+                };
+                mine == then
+                    && (theirs == first && is_late || theirs == first.inverse() && is_undone)
+            }
+            Self::Dependent(reach) => theirs.brings_up() && reaches(reach, mine),
+            Self::Primary(reach) => {
+                mine.brings_up() && !theirs.brings_up() && reaches(reach, theirs)
+            }
+            Self::Rival(reach) => theirs.brings_up() && (is_same_node || reach != Reach::Node),
+            Self::Part => true,
+        }
+    }
+
+    /// Whether a planned change of the other resource waits for the notifications after a change of this one.
+    pub(crate) fn awaits_announcement(self, announced: Change, planned: Change) -> bool {
+        match self {
+            Self::Follower { first, then } => (first, then) == (announced, planned),
+            kind => kind == Self::Part,
+        }
+    }
+
+    /// Whether the other resource needs this one. If not, this one needs the other; rivals are both.
+    pub(super) fn is_needed(self) -> bool {
+        match self {
+            Self::Follower { then, .. } => then.brings_up(),
+            Self::Leader { then, .. } => !then.brings_up(),
+            Self::Dependent(_) | Self::Rival(_) | Self::Part => true,
+            Self::Primary(_) => false,
+        }
+    }
+}
+
+/// Adds the constraints between different families.
+pub(super) fn add(c: &Cluster, index: &Index, relations: &mut Relations) {
+    let mut tie = |one: RscIx, kind, other: RscIx, back| {
+        if index.families[one] == index.families[other] {
+            return;
+        }
+        for (from, kind, to) in [(one, kind, other), (other, back, one)] {
+            if let Some(resource) = relations.resources.get_mut(&index.names[from]) {
+                let other = index.names[to].clone();
+                resource.ties.push(Tie { other, kind });
+            }
+        }
+    };
+    for ((one, first), (other, then), flags) in orderings(c) {
+        let strength = match flags {
+            _ if flags.contains(ar::SERIALIZE) => Strength::Serialize,
+            ar::ORDERED => Strength::Optional,
+            _ => Strength::Mandatory,
+        };
+        let leader = TieKind::Leader {
+            first,
+            then,
+            strength,
+        };
+        tie(one, TieKind::Follower { first, then }, other, leader);
+    }
+    for it in c.colocations.iter().filter(|it| it.score != 0) {
+        let is_local = it.attribute.as_deref().is_none_or(|name| name == "#uname");
+        let is_cloned = || c.clone_of(it.primary).is_some() || c.is_bundled(it.primary);
+        let reach = match it.primary_role {
+            _ if it.score < 0 && is_local => Reach::Node,
+            Role::Promoted | Role::Unpromoted => Reach::Role,
+            _ if is_local && is_cloned() => Reach::Node,
+            _ => Reach::Everywhere,
+        };
+        let (kind, back) = match it.score < 0 {
+            true => (TieKind::Rival(reach), TieKind::Rival(reach)),
+            false => (TieKind::Dependent(reach), TieKind::Primary(reach)),
+        };
+        tie(it.primary, kind, it.dependent, back);
+    }
+}
+
+type Ordered = (RscIx, Change);
+
+/// The configured orderings. One that needs only some of its first resources counts as one for each of them.
+fn orderings(c: &Cluster) -> Vec<(Ordered, Ordered, Relation)> {
+    let all = c.orderings.iter().take(c.configured_orderings);
+    // These come from the colocations of rivals.
+    let configured = || {
+        all.clone()
+            .filter(|it| it.flags != ar::IF_REQUIRED_ON_SAME_NODE)
+    };
+    let ordered = |end: &End| end.rsc.zip(Change::of(end.task));
+    let mut gates: BTreeMap<ActIx, Vec<Ordered>> = BTreeMap::new();
+    for ordering in configured() {
+        if let Some((gate, first)) = ordering.then.act.zip(ordered(&ordering.first)) {
+            gates.entry(gate).or_default().push(first);
+        }
+    }
+    let mut pairs = Vec::new();
+    for ordering in configured() {
+        let Some(then) = ordered(&ordering.then) else {
+            continue;
+        };
+        let behind_gate = ordering.first.act.and_then(|gate| gates.get(&gate));
+        let firsts = behind_gate.into_iter().flatten().copied();
+        let firsts = firsts.chain(ordered(&ordering.first));
+        pairs.extend(firsts.map(|first| (first, then, ordering.flags)));
+    }
+    pairs
+}

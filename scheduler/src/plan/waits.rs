@@ -1,0 +1,293 @@
+//! Which actions of a decision wait for the work that is unfinished when it is made (safety.md, 8).
+//!
+//! An action waits for an operation of its own family. For one of another family it waits if it is ordered after it, is placed by
+//! its outcome, or would take away what that operation relies on. A family waits as a whole, and so does whatever the graph orders
+//! after one of its actions.
+
+mod work;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use serde::{Deserialize, Serialize};
+pub use work::{Stage, Work};
+
+use super::relations::{
+    Family, Name, Relations,
+    ties::{Change, Step, Tie, TieKind},
+};
+use crate::model::graph::{ActionKind, Graph};
+
+/// The constraints under which the unfinished operations of some resources have begun. They outlast their deletion, and a coordinator
+/// passes them on to the next.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Ties(BTreeMap<Name, BTreeSet<Tie>>);
+
+impl Ties {
+    /// Whether there are none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Adds others to these.
+    pub fn merge(&mut self, other: Self) {
+        for (name, ties) in other.0 {
+            self.add(&name, ties);
+        }
+    }
+
+    fn add(&mut self, name: &str, mut ties: BTreeSet<Tie>) {
+        if !ties.is_empty() {
+            self.0.entry(name.into()).or_default().append(&mut ties);
+        }
+    }
+}
+
+/// The relations of the last decision, and what has to be remembered from earlier ones.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Waits {
+    relations: Arc<Relations>,
+    /// The ties that the last decision may lack, of resources that have had unfinished work ever since they held.
+    former: Ties,
+    /// For each watcher of an attribute, by its first name: the work that had begun when it first had something to do.
+    watched: BTreeMap<Name, BTreeSet<Work>>,
+}
+
+impl Waits {
+    /// Begins with the ties that earlier coordinators have passed on.
+    #[must_use]
+    pub fn new(former: Ties) -> Self {
+        Self {
+            former,
+            ..Self::default()
+        }
+    }
+
+    /// Takes the relations of a new decision. Frees the starts in its graph from waiting for capacity that they do not need.
+    pub fn update(&mut self, relations: Arc<Relations>, graph: &mut Graph, work: &[&Work]) {
+        let before = std::mem::replace(&mut self.relations, relations);
+        let busy = BTreeSet::from_iter(work.iter().filter_map(|it| it.name()));
+        self.former.0.retain(|name, _| busy.contains(&**name));
+        if !busy.is_empty() && !self.relations.has_ties_of(&before) {
+            for name in busy {
+                let deleted = &ties_of(&before, name) - &ties_of(&self.relations, name);
+                self.former.add(name, deleted);
+            }
+        }
+        self.watch(work);
+
+        let mut changing: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+        for work in work.iter().filter(|it| it.stage != Stage::Lost) {
+            for (_, node) in work.changes() {
+                changing.entry(node).or_default().extend(work.name());
+            }
+        }
+        let passes = self.relations.capacity.passes(&changing);
+        for synapse in &mut graph.synapses {
+            if let Some(gate) = synapse.actions.iter().find_map(|it| passes.get(&it.id)) {
+                synapse.inputs.retain(|input| input != gate);
+            }
+        }
+    }
+
+    fn watch(&mut self, work: &[&Work]) {
+        let (relations, mut before) = (&self.relations, std::mem::take(&mut self.watched));
+        for names in relations.watchers.iter().map(|it| relations.names_of(*it)) {
+            let has_changes = names.iter().any(|it| !relations.changes_of(it).is_empty());
+            let Some(first) = names.first().filter(|_| has_changes) else {
+                continue;
+            };
+            let earlier = before.remove(first);
+            let begun = work.iter().filter(|it| it.stage == Stage::Begun);
+            let begun = begun.filter(|it| earlier.as_ref().is_none_or(|all| all.contains(it)));
+            let begun = begun.map(|it| (*it).clone()).collect();
+            self.watched.insert(first.clone(), begun);
+        }
+    }
+
+    /// Whether some work has begun under a constraint that may have been deleted since.
+    #[must_use]
+    pub fn has_former_ties(&self) -> bool {
+        !self.former.is_empty()
+    }
+
+    /// What the next coordinator has to know about this work.
+    #[must_use]
+    pub fn ties(&self, work: &[&Work]) -> Ties {
+        let mut all = self.former.clone();
+        let begun = work.iter().filter(|it| it.stage != Stage::Planned);
+        for name in BTreeSet::from_iter(begun.filter_map(|it| it.name())) {
+            all.add(name, ties_of(&self.relations, name));
+        }
+        all
+    }
+
+    /// The actions of the last decision that must wait, each with the position of the first piece of work that holds it up.
+    #[must_use]
+    pub fn held_up(&self, graph: &Graph, work: &[&Work]) -> BTreeMap<u32, usize> {
+        if work.is_empty() {
+            return BTreeMap::new();
+        }
+        let mut search = Search::new(&self.relations, graph, work);
+        for (cause, work) in work.iter().enumerate() {
+            let families = self.waiting_for(&search, graph, work);
+            search.hold(families, cause);
+        }
+        search.held
+    }
+
+    fn waiting_for(&self, search: &Search<'_>, graph: &Graph, work: &Work) -> Vec<Family> {
+        let relations = &*self.relations;
+        let Some(name) = work.name() else {
+            // The node may be heard again, but a device is about to hit it.
+            let actions = graph.synapses.iter().flat_map(|it| &it.actions);
+            let there = actions.filter(|it| it.kind == ActionKind::Resource);
+            let there = there.filter(|it| work::nodes_of(it).any(|node| node == work.node));
+            return there
+                .filter_map(|it| relations.family_of_action(it.id))
+                .collect();
+        };
+        let former = self.former.0.get(name).into_iter().flatten();
+        let mut families = search.tied_to(name, work, former);
+        if work.stage == Stage::Lost {
+            return families;
+        }
+        families.extend(search.tied_to(name, work, relations.ties_of(name)));
+        for node in work.nodes() {
+            families.extend(relations.always_waiting_for(name, node));
+        }
+        for (_, node) in work.changes() {
+            families.extend(relations.capacity.gate_for(name, node));
+        }
+        let watchers = self.watched.iter().filter(|(_, all)| all.contains(work));
+        families.extend(watchers.filter_map(|(name, _)| relations.family_of(name)));
+        families
+    }
+}
+
+/// All that ties a resource to others, by the names of primitives, which outlast their collections.
+fn ties_of(relations: &Relations, name: &str) -> BTreeSet<Tie> {
+    let family = relations.family_of(name).into_iter();
+    let parts = family.flat_map(|it| relations.names_of(it));
+    let parts = parts.filter(|it| ***it != *name && relations.is_primitive(it));
+    let tied = relations.ties_of(name).flat_map(|tie| {
+        let others = relations.primitives_of(&tie.other);
+        others.map(|other| (other, tie.kind))
+    });
+    let all = tied.chain(parts.map(|it| (it, TieKind::Part)));
+    let tie = |(other, kind): (&Name, _)| Tie {
+        other: other.clone(),
+        kind,
+    };
+    all.map(tie).collect()
+}
+
+/// Follows the waits through one graph.
+struct Search<'a> {
+    relations: &'a Relations,
+    /// The actions that wait for each action.
+    followers: BTreeMap<u32, Vec<u32>>,
+    /// Where families have an unfinished stop. The decision sees those instances running.
+    stopping: BTreeSet<(Family, &'a str)>,
+    families: BTreeSet<Family>,
+    held: BTreeMap<u32, usize>,
+}
+
+impl<'a> Search<'a> {
+    fn new(relations: &'a Relations, graph: &Graph, work: &[&'a Work]) -> Self {
+        let mut followers: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
+        for synapse in &graph.synapses {
+            for input in &synapse.inputs {
+                let ids = synapse.actions.iter().map(|it| it.id);
+                followers.entry(*input).or_default().extend(ids);
+            }
+        }
+        let stopping = work.iter().flat_map(|work| {
+            let family = work.name().and_then(|it| relations.family_of(it));
+            let stops = work.changes().filter(|(change, _)| *change == Change::Stop);
+            stops.filter_map(move |(_, node)| Some((family?, node)))
+        });
+        Self {
+            relations,
+            followers,
+            stopping: stopping.collect(),
+            families: BTreeSet::new(),
+            held: BTreeMap::new(),
+        }
+    }
+
+    fn step<'n>(&self, name: &str, change: Change, node: &'n str) -> Step<'n> {
+        let is_one_of_several = self.relations.family_of(name).is_some_and(|family| {
+            let mut steady = self.relations.steady_on(family);
+            steady.any(|it| it != node && !self.stopping.contains(&(family, it)))
+        });
+        Step {
+            change,
+            node,
+            is_one_of_several,
+        }
+    }
+
+    /// The families that some ties of a resource make wait for its work.
+    fn tied_to<'t>(
+        &self,
+        name: &str,
+        work: &Work,
+        ties: impl Iterator<Item = &'t Tie>,
+    ) -> Vec<Family> {
+        let steps = work.changes().map(|(it, node)| self.step(name, it, node));
+        let (steps, announced) = (Vec::from_iter(steps), work.announced_change());
+        let holds_up = |tie: &&Tie| {
+            let mut planned = self.relations.changes_of(&tie.other).iter();
+            tie.kind == TieKind::Part
+                || planned.any(|(change, node)| {
+                    let planned = self.step(&tie.other, *change, node);
+                    announced.is_some_and(|it| tie.kind.awaits_announcement(it, *change))
+                        || steps.iter().any(|it| tie.kind.holds_up(*it, planned))
+                })
+        };
+        let ties = ties.filter(holds_up);
+        ties.filter_map(|tie| self.relations.family_of(&tie.other))
+            .collect()
+    }
+
+    /// The families that are placed with a start or a promotion of this one, and so do not begin without it.
+    fn placed_with(&self, family: Family) -> Vec<Family> {
+        let names = self.relations.names_of(family).iter();
+        let mut families = Vec::new();
+        for name in names.filter(|it| self.relations.is_primitive(it)) {
+            let changes = self.relations.changes_of(name).iter();
+            for (change, node) in changes.filter(|(change, _)| change.brings_up()) {
+                let ties = self.relations.ties_of(name);
+                let ties = ties.filter(|tie| matches!(tie.kind, TieKind::Dependent(_)));
+                families.extend(self.tied_to(name, &Work::planned(name, *change, node), ties));
+            }
+        }
+        families
+    }
+
+    fn hold(&mut self, mut families: Vec<Family>, cause: usize) {
+        let mut actions: Vec<u32> = Vec::new();
+        loop {
+            if let Some(id) = actions.pop() {
+                if !self.held.contains_key(&id) {
+                    self.held.insert(id, cause);
+                    families.extend(self.relations.family_of_action(id));
+                    actions.extend(self.followers.get(&id).into_iter().flatten());
+                }
+            } else if let Some(family) = families.pop() {
+                if self.families.insert(family) {
+                    actions.extend(self.relations.actions_of(family));
+                    families.extend(self.placed_with(family));
+                }
+            } else {
+                return;
+            }
+        }
+    }
+}
