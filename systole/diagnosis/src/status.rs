@@ -10,6 +10,7 @@ mod converted;
 mod copies;
 mod device_times;
 mod devices;
+mod doubles;
 mod failed_starts;
 pub mod fence_faults;
 mod fencing;
@@ -625,7 +626,7 @@ impl Answer {
         let (hidden, apparent): (Vec<_>, Vec<_>) = concerns.partition(|c| c.is_hidden);
         problems.extend(hidden.into_iter().map(problems::of_concern));
         problems.extend(pauses::with_pending(paused, view));
-        problems.extend(problems::doubles(view));
+        problems.extend(doubles::problems(cib, view));
         problems.extend(problems::lost_nodes(view, &cluster));
         problems.extend(copies::awaited(cib, settled, now_s).filter(|_| cluster.quorum));
         let reported = match cluster.quorum {

@@ -735,30 +735,6 @@ pub(super) fn capital(text: &str) -> String {
     first.unwrap_or_default() + chars.as_str()
 }
 
-/// Resources that run in two places. Nothing is worse for data.
-pub(super) fn doubles(view: &View) -> Vec<Problem> {
-    let is_double = |at: &ResourceIndex| {
-        let nodes = view.resources.get(*at).map(|r| r.running_on.len());
-        nodes.unwrap_or(0) > 1
-    };
-    let doubles =
-        in_service::configured(view).filter(|at| view.primitives(*at).iter().any(is_double));
-    let problems = doubles.filter_map(|at| {
-        let name = &view.resources.get(at)?.name;
-        if view.resources.get(at)?.agent.starts_with("stonith:") {
-            return Some(problem(
-                format!("The fence device {name} is monitored from several nodes at once."),
-                format!("if that lasts: crm_resource --refresh -r {name}"),
-            ));
-        }
-        Some(problem(
-            format!("{name} is active on several nodes at once: its data may be damaged."),
-            format!("see where: crm_resource -W -r {name}; stop the wrong one by hand"),
-        ))
-    });
-    problems.collect()
-}
-
 /// Resources that the cluster does not manage. A group that is unmanaged as a whole counts once.
 pub(super) fn unmanaged(view: &View) -> Vec<Problem> {
     if view.summary.options.maintenance {

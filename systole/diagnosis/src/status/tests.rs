@@ -27,6 +27,39 @@ fn shown_at(text: &str, now_s: i64) -> String {
     Answer::of(&cib, &view, asked, now_s).lines().join("\n")
 }
 
+/// `migrate_to` has ended on alpha, or a probe has found web there afterwards.
+#[test]
+fn a_migration_is_not_called_a_double_run() {
+    let entry = |id: &str, operation: &str, call: u32, rc: u32, expected: u32| {
+        format!(
+            r#"<lrm_rsc_op id="{id}" operation_key="web_{operation}_0" operation="{operation}" transition-key="{call}:{call}:{expected}:a"
+            transition-magic="0:{rc};{call}:{call}:{expected}:a" call-id="{call}" rc-code="{rc}" op-status="0" interval="0" migrate_source="alpha" migrate_target="beta"/>"#
+        )
+    };
+    let is_alarmed = |on_alpha: &str, on_beta: &str| {
+        let beta = format!(
+            r#"<node_state id="2" uname="beta" in_ccm="true" crmd="online" join="member" expected="member"><lrm id="2"><lrm_resources>
+            <lrm_resource id="web" class="ocf" provider="heartbeat" type="Dummy">{on_beta}</lrm_resource></lrm_resources></lrm></node_state></status>"#
+        );
+        let text = CLUSTER.replace("</lrm_resource>", &format!("{on_alpha}</lrm_resource>"));
+        shown(&text.replace("</status>", &beta)).contains("may be damaged")
+    };
+    let (absent, found) = (
+        entry("web_last_0", "monitor", 1, 7, 7),
+        entry("web_last_0", "monitor", 9, 0, 7),
+    );
+    for rc in [0, 1] {
+        let left = entry("web_migrate_to_0", "migrate_to", 4, rc, 0);
+        assert!(!is_alarmed(&left, &absent), "{rc}");
+    }
+    assert!(is_alarmed("", &found));
+    let left = entry("web_migrate_to_0", "migrate_to", 4, 0, 0);
+    assert!(is_alarmed(
+        &(left + &entry("web_probe_0", "monitor", 8, 0, 7)),
+        &found
+    ));
+}
+
 fn member(node: &str, silent_ms: u64) -> MemberView {
     MemberView {
         node: node.into(),
