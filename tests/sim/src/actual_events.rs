@@ -82,8 +82,8 @@ pub enum ActualEvent {
         call: Call,
         /// The state in which it has left its instance.
         role: Role,
-        /// It has succeeded, and a coordinator is in office that knows of the call.
-        is_noticed: bool,
+        /// Whether it has succeeded.
+        has_succeeded: bool,
     },
     /// An instance of the slow site has ended by itself.
     Crashed {
@@ -94,8 +94,6 @@ pub enum ActualEvent {
     },
     /// A machine of the slow site fails, or its daemon does.
     Fails(NodeName),
-    /// The coordinator of the slow site is another one than before, or there is none.
-    CoordinatorChanged,
     /// From now on two resources are related.
     Related(Relation),
     /// Somebody deletes the constraint behind a relation.

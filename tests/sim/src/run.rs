@@ -386,9 +386,6 @@ impl World<'_> {
         self.after(STEP_EVERY_MS, Event::Look);
         self.next_step();
         self.look_at_devices();
-        if self.has_slow_site() {
-            self.look_at_office();
-        }
         if self.healed {
             let lacks = self.step_lacks().or_else(|| self.lacking(false));
             if let Some(what) = lacks {

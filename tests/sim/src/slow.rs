@@ -1,4 +1,4 @@
-//! A site whose services take minutes to start, stop, promote, demote and migrate, beside two quick ones that are related to nothing.
+//! A site whose services take minutes to start, stop, promote, demote and migrate, beside two quick ones that need none of them.
 //!
 //! People work on the slow ones while machines fail, one at a time, and while orders and reports are delayed.
 
@@ -13,16 +13,12 @@ use crate::{
     clients::Purpose,
     configuration::change,
     faults::Undo,
-    host::{Host, Power},
+    host::Power,
     omissions,
     wanted::Kind,
     world::{Event, World},
 };
-use crmd_core::{
-    command::AgentAction,
-    ids::{NodeName, Term},
-    v2::Request,
-};
+use crmd_core::{command::AgentAction, v2::Request};
 
 /// How long the faults and the work last.
 pub(crate) const LASTS_MS: u64 = 200_000;
@@ -30,8 +26,6 @@ pub(crate) const LASTS_MS: u64 = 200_000;
 const SLOW_MS: (u64, u64) = (15_000, 150_000);
 /// The longest delay of orders and reports. The coordinator does not give up on a node for that.
 const DELAY_MS: u64 = 1_100;
-/// The time after which a new coordinator has asked everybody and decided.
-const IN_OFFICE_MS: u64 = 8_000;
 
 /// Something that happens to the site.
 #[derive(Clone, Copy, Debug)]
@@ -43,10 +37,6 @@ pub(crate) enum Incident {
     /// A machine or its daemon fails.
     Loss,
 }
-
-/// The coordinator, with its term and the time at which it was first seen.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Office(Option<(NodeName, Term, u64)>);
 
 impl World<'_> {
     pub(crate) fn has_slow_site(&self) -> bool {
@@ -77,13 +67,19 @@ impl World<'_> {
         for request in site::configuration(&guests) {
             self.steps.insert(at, Step::Ask(request));
         }
+        if site::shares(&self.universe) {
+            let members = Vec::from_iter(self.hosts.iter().map(|host| host.name.clone()));
+            let labels = (0..members.len()).map(|node| Step::Set(node, site::LABEL, false));
+            self.steps.extend(labels);
+            self.steps.extend(site::shared(&members).map(Step::Ask));
+        }
         self.steps.push_back(held("false"));
     }
 
     /// Tells the checkers what must hold from now on, and plans the incidents.
     pub(crate) fn plan_incidents(&mut self) {
         omissions::omit_in_cores(omissions::omitted());
-        for event in site::promises() {
+        for event in site::promises(&self.universe) {
             self.tell(event);
         }
         // Otherwise their writes would lead to all the decisions that the coordinator must think of by itself.
@@ -247,7 +243,6 @@ impl World<'_> {
         if !self.has_slow_site() || action.interval_ms > 0 {
             return;
         }
-        let is_in_office = self.look_at_office();
         let meta = |name: &str| action.parameters.get(&format!("CRM_meta_notify_{name}"));
         let operation = match meta("type").zip(meta("operation")) {
             Some((when, what)) if action.operation == "notify" => format!("{when}-{what}"),
@@ -271,22 +266,7 @@ impl World<'_> {
         self.tell(ActualEvent::Returned {
             call,
             role,
-            is_noticed: has_succeeded && is_in_office,
+            has_succeeded,
         });
-    }
-
-    /// Tells the checkers if the coordinator has changed. Returns whether the present one has had time to learn what is going on.
-    pub(crate) fn look_at_office(&mut self) -> bool {
-        let leaders = self.hosts.iter().filter(|host| host.coordinates());
-        let term = |host: &Host| host.daemon.as_ref().map_or(0, |it| it.leads_in);
-        let leader = leaders.max_by_key(|host| term(host));
-        let now = leader.map(|host| (host.name.clone(), term(host)));
-        let before = self.office.0.clone();
-        if before.map(|(name, term, _)| (name, term)) != now {
-            self.office = Office(now.map(|(name, term)| (name, term, self.now)));
-            self.tell(ActualEvent::CoordinatorChanged);
-        }
-        let since_ms = self.office.0.as_ref().map(|(_, _, since_ms)| *since_ms);
-        since_ms.is_some_and(|since_ms| since_ms + IN_OFFICE_MS <= self.now)
     }
 }

@@ -161,7 +161,7 @@ impl Resource {
 /// Returns the resources of a universe.
 pub(crate) fn resources(universe: &Universe, rng: &mut Rng) -> Vec<Resource> {
     if universe.twist == Twist::SlowOperations {
-        return slow::resources();
+        return slow::resources(universe);
     }
     let group = rng.chance(300) || universe.start.timeout_s > START_S;
     let kind = |nth: usize, rng: &mut Rng| match (nth, rng.below(100)) {

@@ -16,7 +16,7 @@ use crate::{
     real_devices::Defects,
     remotes::{self, Work},
     rng::Rng,
-    slow::{Incident, Office},
+    slow::Incident,
     trace::Trace,
     wanted::{self, Resource},
     wires::Way,
@@ -312,8 +312,6 @@ pub(crate) struct World<'a> {
     pub(crate) healed: bool,
     /// Whether any wall clock has been set.
     pub(crate) clock_was_set: bool,
-    /// Who coordinates the slow site.
-    pub(crate) office: Office,
     /// An action that always fails on one node.
     pub(crate) broken_agent: Option<BrokenAgent>,
     pub(crate) schedule: Schedule<'a>,
@@ -366,7 +364,6 @@ impl<'a> World<'a> {
             often: None,
             healed: true,
             clock_was_set: false,
-            office: Office::default(),
             broken_agent: None,
             schedule,
             trace,

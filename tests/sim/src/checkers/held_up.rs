@@ -1,4 +1,4 @@
-//! Checks that a resource which is related to nothing is recovered in a time that no other resource's operation affects.
+//! Checks that a resource which needs nothing slow is recovered in a time that no other resource's operation affects.
 
 use super::{ActualEvent, Checker};
 use crate::actual_events::Place;
@@ -28,7 +28,7 @@ impl Checker for HeldUp {
             {
                 let down_s = (now_ms - since_ms) / 1_000;
                 return Err(format!(
-                    "{resource} is related to nothing, and has been down for {down_s} s"
+                    "{resource} needs nothing that is slow, and has been down for {down_s} s"
                 ));
             }
         }

@@ -1,12 +1,15 @@
 //! Checks that the agents of related resources are called as their orderings and colocations say, and that the instances of a clone
-//! are notified before and after a promotion or a demotion.
+//! are notified before and after a promotion or a demotion, and after the loss of their primary.
 //!
 //! The cluster cannot know at once that a resource has crashed, so such a one counts as running until an agent has found it gone. A
-//! notification may be lost with a coordinator that has seen the operation end, or with the daemon that was to receive it.
+//! notification may be lost only with the daemon that was to receive it.
 
 use super::{ActualEvent, Checker};
 use crate::actual_events::{Call, Place, Relation, Role};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The notification after the demotion that the fencing of a primary implies. An instance that stops first does not need it.
+const LOSS: &str = "implied post-demote";
 
 /// An instance: its resource and its place.
 type Instance = (String, Place);
@@ -50,8 +53,8 @@ impl Checker for OutOfOrder {
             ActualEvent::Returned {
                 call,
                 role,
-                is_noticed,
-            } => self.returned(call, *role, *is_noticed),
+                has_succeeded,
+            } => self.returned(call, *role, *has_succeeded),
             ActualEvent::Crashed { place, resource } => {
                 self.vanish(&(resource.clone(), place.clone()))
             }
@@ -77,10 +80,6 @@ impl Checker for OutOfOrder {
                 self.owed.retain(|((_, place), _)| place.0 != *node);
             }
             ActualEvent::OrderTaken { by, .. } => self.failed.retain(|node| **node != *by.0),
-            ActualEvent::CoordinatorChanged => {
-                self.owed.clear();
-                self.lapsing.clear();
-            }
             ActualEvent::Converged => return self.check_nothing_owed("in the end"),
             _ => {}
         }
@@ -93,6 +92,9 @@ impl OutOfOrder {
         let instance = (call.resource.clone(), call.place.clone());
         self.owed
             .remove(&(instance.clone(), call.operation.clone()));
+        if ["post-demote", "stop"].contains(&&*call.operation) {
+            self.owed.remove(&(instance.clone(), LOSS.to_owned()));
+        }
         let lapsing = self.lapsing.iter();
         let overlaps = lapsing
             .filter_map(|(relation, old)| self.overlap(relation, call, |it| old.contains(it)));
@@ -199,7 +201,7 @@ impl OutOfOrder {
         (!is_right).then(|| format!("{other} is {role:?}"))
     }
 
-    fn returned(&mut self, call: &Call, role: Role, is_noticed: bool) {
+    fn returned(&mut self, call: &Call, role: Role, has_succeeded: bool) {
         let instance = (call.resource.clone(), call.place.clone());
         self.roles.insert(instance.clone(), role);
         if self.changes.remove(&instance).is_none() {
@@ -212,14 +214,20 @@ impl OutOfOrder {
             self.vanished.remove(&call.resource);
             self.crashed.remove(&instance);
         }
-        if is_noticed && ["promote", "demote"].contains(&&*call.operation) {
-            let running = self.roles.iter().filter(|(it, role)| {
-                it.0 == call.resource && **role > Role::Stopped && !self.failed.contains(&*it.1.0)
-            });
-            let notification = format!("post-{}", call.operation);
-            self.owed
-                .extend(running.map(|(it, _)| (it.clone(), notification.clone())));
+        if has_succeeded && ["promote", "demote"].contains(&&*call.operation) {
+            self.owe(&call.resource, &format!("post-{}", call.operation));
         }
+    }
+
+    /// Notes that the running instances of a clone have a notification to get.
+    fn owe(&mut self, resource: &str, notification: &str) {
+        let is_stopping = |it: &Instance| self.changes.get(it).is_some_and(|it| it == "stop");
+        let running = self.roles.iter().filter(|(it, role)| {
+            it.0 == resource && **role > Role::Stopped && !self.failed.contains(&*it.1.0)
+        });
+        let running = running.filter(|(it, _)| notification != LOSS || !is_stopping(it));
+        let owed = Vec::from_iter(running.map(|(it, _)| (it.clone(), notification.to_owned())));
+        self.owed.extend(owed);
     }
 
     fn vanish(&mut self, instance: &Instance) {
@@ -234,8 +242,11 @@ impl OutOfOrder {
             .roles
             .iter()
             .filter(|(it, role)| it.1 == *place && **role > Role::Stopped);
-        for instance in Vec::from_iter(lost.map(|(it, _)| it.clone())) {
+        for (instance, role) in Vec::from_iter(lost.map(|(it, role)| (it.clone(), *role))) {
             self.vanish(&instance);
+            if role == Role::Promoted {
+                self.owe(&instance.0, LOSS);
+            }
         }
         self.changes.retain(|(_, at), _| at != place);
         self.active.retain(|(_, at)| at != place);
@@ -304,7 +315,7 @@ mod tests {
             events.extend((words.len() == 3).then_some(ActualEvent::Returned {
                 call,
                 role: *role,
-                is_noticed: true,
+                has_succeeded: true,
             }));
         }
         events
@@ -356,6 +367,23 @@ mod tests {
             assert!(verdict(WITH, &calls).is_err(), "{calls:?}");
         }
         assert!(verdict(WITH, &[&all[..6], &["start ip b"]].concat()).is_err());
+    }
+
+    #[test]
+    fn a_lost_primary_that_is_not_announced_is_noticed() {
+        let promoted = [
+            "start db a",
+            "start db b",
+            "pre-promote db a",
+            "promote db a",
+        ];
+        let told = ["post-promote db a", "post-promote db b", "post-demote db b"];
+        let mut events = history(WITH, &[&promoted[..], &told].concat());
+        events.insert(events.len() - 2, ActualEvent::Down(place("a", 1)));
+        events.push(ActualEvent::Converged);
+        assert_eq!(judge(OutOfOrder::default(), &events), Ok(()));
+        events.drain(events.len() - 3..events.len() - 1);
+        assert!(judge(OutOfOrder::default(), &events).is_err());
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use crate::{
     actual_events::{ActualEvent, Relation},
+    character::Universe,
     configuration::{START, Start, change},
     wanted::{Kind, Resource},
 };
@@ -10,7 +11,7 @@ use crmd_core::{ids::NodeName, v2::Request};
 /// The timeout of a slow resource's operations, in seconds.
 pub(crate) const TIMEOUT_S: u64 = 180;
 
-/// The resources that are related to nothing, and never slow.
+/// The resources that need nothing which is slow, and are never slow themselves.
 pub(super) const QUICK: [&str; 2] = ["quick1", "quick2"];
 
 /// The first ones prefer the remote nodes, if there are any.
@@ -34,14 +35,30 @@ const CONSTRAINTS: &str = r#"
     <rsc_colocation id="address-with-db" rsc="address" with-rsc="db-clone" with-rsc-role="Promoted" score="INFINITY"/>
     <rsc_colocation id="rival-apart" rsc="rival" with-rsc="mover" score="-INFINITY"/>"#;
 
-pub(crate) fn resources() -> Vec<Resource> {
+/// The resources that need the storage clone, which is quick.
+const STORED: [&str; 4] = ["quick1", "user", "front", "address"];
+
+/// The resources that need capacity. Each node has enough for all.
+const SIZED: [&str; 5] = ["quick1", "quick2", "front", "user", "mover"];
+
+/// A label that keeps `quick2` off a node. Every node has it with the value `false`.
+pub(super) const LABEL: &str = "closed";
+
+/// Whether the quick resources share a storage clone, a label and capacity with the slow ones. A clone is ordered as a whole, so
+/// its instance on a remote node would make them wait for that node's slow connection.
+pub(super) fn shares(universe: &Universe) -> bool {
+    universe.remotes == 0
+}
+
+pub(crate) fn resources(universe: &Universe) -> Vec<Resource> {
     let patient = Start {
         timeout_s: TIMEOUT_S,
         ..START
     };
     let slow = SLOW.map(|(id, kind)| (id, kind, patient));
     let quick = QUICK.map(|id| (id, Kind::Single, START));
-    let all = slow.into_iter().chain(quick);
+    let store = shares(universe).then_some(("store", Kind::Clone, START));
+    let all = slow.into_iter().chain(quick).chain(store);
     let resource = |(id, kind, start): (&str, _, _)| Resource {
         id: id.to_owned(),
         kind,
@@ -80,6 +97,42 @@ pub(super) fn configuration(guests: &[NodeName]) -> [Request; 2] {
     ]
 }
 
+/// What the services share, on members with these names. They were the first, so their ids count from 1.
+pub(super) fn shared(members: &[NodeName]) -> [Request; 4] {
+    let cpu = |id: &str, amount: usize| {
+        format!(
+            r#"<utilization id="{id}-size"><nvpair id="{id}-cpu" name="cpu" value="{amount}"/></utilization>"#
+        )
+    };
+    let sizes = SIZED.map(|id| format!(r#"<primitive id="{id}">{}</primitive>"#, cpu(id, 1)));
+    let nodes = members.iter().zip(1..).map(|(name, id)| {
+        format!(
+            r#"<node id="{id}" uname="{name}">{}</node>"#,
+            cpu(name, SIZED.len())
+        )
+    });
+    let stored = STORED.map(|id| {
+        format!(
+            r#"<rsc_order id="{id}-after-store" first="store-clone" then="{id}"/><rsc_colocation id="{id}-with-store" rsc="{id}" with-rsc="store-clone" score="INFINITY"/>"#
+        )
+    });
+    let rule = format!(
+        r#"<rsc_location id="open" rsc="quick2"><rule id="open-rule" score="-INFINITY"><expression id="open-if" attribute="{LABEL}" operation="eq" value="true"/></rule></rsc_location>"#
+    );
+    let modify =
+        |section, xml: String| change("modify", section, format!("<{section}>{xml}</{section}>"));
+    [
+        modify("nodes", nodes.collect()),
+        modify("resources", sizes.concat()),
+        change(
+            "create",
+            "constraints",
+            format!("<constraints>{}{rule}</constraints>", stored.concat()),
+        ),
+        crate::days::option("placement-strategy", "utilization"),
+    ]
+}
+
 fn front_after_server() -> Relation {
     Relation::After {
         first: "server",
@@ -89,7 +142,7 @@ fn front_after_server() -> Relation {
 }
 
 /// What the constraints mean.
-pub(super) fn promises() -> impl Iterator<Item = ActualEvent> {
+pub(super) fn promises(universe: &Universe) -> Vec<ActualEvent> {
     let beside = |first, then| Relation::After {
         first,
         then,
@@ -105,8 +158,12 @@ pub(super) fn promises() -> impl Iterator<Item = ActualEvent> {
         },
         Relation::Apart("rival", "mover"),
     ];
-    let related = relations.into_iter().map(ActualEvent::Related);
-    related.chain(QUICK.map(ActualEvent::Unrelated))
+    let stored = STORED.into_iter().filter(|_| shares(universe));
+    let relations = relations
+        .into_iter()
+        .chain(stored.map(|id| beside("store", id)));
+    let related = relations.map(ActualEvent::Related);
+    related.chain(QUICK.map(ActualEvent::Unrelated)).collect()
 }
 
 /// Deletes an ordering.
