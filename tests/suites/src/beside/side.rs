@@ -344,7 +344,7 @@ impl Side {
         let xml = format!(
             "<configuration><crm_config><cluster_property_set id=\"cib-bootstrap-options\">{}{ALWAYS}{fencing}</cluster_property_set>{properties}</crm_config>{}<resources>{}</resources><constraints>{}</constraints><op_defaults>{}</op_defaults><rsc_defaults>{}</rsc_defaults></configuration>",
             self.properties,
-            self.nodes,
+            self.nodes_with(&section("node"))?,
             section("resources"),
             section("constraints"),
             section("op_defaults"),
@@ -354,6 +354,21 @@ impl Side {
             0 => Ok(()),
             code => Err(format!("cibadmin failed with exit code {code} for {xml}")),
         }
+    }
+
+    /// The section `nodes` with these sets in every entry. `NODE` in them stands for its name.
+    fn nodes_with(&self, sets: &str) -> Result<String, String> {
+        if sets.is_empty() {
+            return Ok(self.nodes.clone());
+        }
+        let parse = |xml: &str| cib::Element::parse(xml).map_err(|e| format!("{xml}: {e}"));
+        let mut nodes = parse(&self.nodes)?;
+        for node in nodes.children_mut() {
+            let sets = sets.replace("NODE", node.attr("uname").unwrap_or_default());
+            let sets = parse(&format!("<node>{sets}</node>"))?;
+            sets.children().for_each(|set| node.push(set.clone()));
+        }
+        Ok(nodes.to_xml())
     }
 
     /// Changes the configuration and returns the exit code.

@@ -1,4 +1,5 @@
-//! `bench busy`: how long a service takes to come back or to move while an unrelated resource takes a minute for an operation.
+//! `bench busy`: how long a service takes to come back or to move while another resource takes a minute for an operation. The two
+//! are unrelated, or they share a storage clone, a label and capacity.
 //!
 //! Neither runs on the coordinator. A time ends when the service starts, and begins with the loss of power, with the monitor that finds
 //! the crash, or with the command that moves it.
@@ -13,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-/// The unrelated resource. The operation that has a file takes 60 s, or until the file is removed.
+/// The other resource. The operation that has a file takes 60 s, or until the file is removed.
 const SLOW: &str = r#"#!/bin/bash
 operation=$1; [ "$1 ${OCF_RESKEY_CRM_meta_interval:-0}" = "monitor 0" ] && operation=probe
 file=/run/lab/told/slow.$operation
@@ -31,6 +32,17 @@ meta-data) echo '<resource-agent name="Slow" version="1"><version>1.0</version><
 esac
 "#;
 
+/// The storage that both need on a shared site.
+const STORE: &str = r#"#!/bin/bash
+case $1 in
+start) : >/run/store ;;
+stop) rm -f /run/store ;;
+monitor) [ -e /run/store ] || exit 7 ;;
+meta-data) echo '<resource-agent name="Store" version="1"><version>1.0</version><parameters/><actions/></resource-agent>' ;;
+*) exit 3 ;;
+esac
+"#;
+
 /// The slow operation, if there is one.
 const NEIGHBOURS: [Option<&str>; 4] = [None, Some("start"), Some("stop"), Some("probe")];
 
@@ -41,10 +53,19 @@ enum Event {
     Move,
 }
 
-const EVENTS: [(&str, Event); 3] = [
-    ("power loss", Event::PowerLoss),
-    ("crash", Event::Crash),
-    ("move", Event::Move),
+#[derive(Clone, Copy)]
+struct Row {
+    event: Event,
+    is_shared: bool,
+}
+
+const ROWS: [(&str, Event, bool); 6] = [
+    ("power loss", Event::PowerLoss, false),
+    ("crash", Event::Crash, false),
+    ("move", Event::Move, false),
+    ("power loss, shared", Event::PowerLoss, true),
+    ("crash, shared", Event::Crash, true),
+    ("move, shared", Event::Move, true),
 ];
 
 /// Prints the rows whose names contain `only`. Pacemaker has a lab for each column, because it waits for the whole minute.
@@ -56,10 +77,11 @@ pub(crate) fn busy(runs: u32, only: &str) -> ExitCode {
         "| | | idle | beside a start | beside a stop | beside a probe |\n|---|---|---|---|---|---|"
     );
     let mut code = ExitCode::SUCCESS;
-    for (row, event) in EVENTS.into_iter().filter(|(row, _)| row.contains(only)) {
+    for (title, event, is_shared) in ROWS.into_iter().filter(|it| it.0.contains(only)) {
+        let row = Row { event, is_shared };
         let measure = |contender, name: &str, neighbours: &[Option<&str>]| {
             let dir = env::temp_dir().join(format!("systole-busy-{}-{name}", process::id()));
-            cells(contender, &program, &dir, event, neighbours, runs)
+            cells(contender, &program, &dir, row, neighbours, runs)
         };
         let (ours, peer) = thread::scope(|scope| {
             let peers = NEIGHBOURS.map(|it| {
@@ -76,7 +98,7 @@ pub(crate) fn busy(runs: u32, only: &str) -> ExitCode {
                 code = ExitCode::FAILURE;
                 vec![format!("FAILED: {error}")]
             });
-            println!("| {row} | {name} | {} |", cells.join(" | "));
+            println!("| {title} | {name} | {} |", cells.join(" | "));
         }
     }
     code
@@ -87,30 +109,36 @@ fn cells(
     contender: Contender,
     program: &Path,
     dir: &Path,
-    event: Event,
+    row: Row,
     neighbours: &[Option<&str>],
     runs: u32,
 ) -> Result<Vec<String>, String> {
     let cluster = Cluster::up(contender, program, dir)?;
     cluster.side.add_agent("Slow", SLOW)?;
+    cluster.side.add_agent("Store", STORE)?;
     let mut times_ms = vec![Vec::new(); neighbours.len()];
     for _ in 0..runs {
         for (neighbour, times_ms) in neighbours.iter().zip(&mut times_ms) {
-            times_ms.push(cluster.time_beside(event, *neighbour)?);
+            times_ms.push(cluster.time_beside(row, *neighbour)?);
         }
     }
     Ok(times_ms.into_iter().map(summary).collect())
 }
 
 impl Cluster {
-    fn time_beside(&self, event: Event, neighbour: Option<&str>) -> Result<u64, String> {
+    fn time_beside(&self, row: Row, neighbour: Option<&str>) -> Result<u64, String> {
         let said = self.side.run(NODES[0], "crmadmin -D").text;
         let (leads, others): (Vec<_>, Vec<_>) = NODES.into_iter().partition(|it| said.contains(it));
         let (&[coordinator], &[one, other]) = (&*leads, &*others) else {
             return Err(format!("no coordinator: {said}"));
         };
-        let load =
-            |service, is_slow_started| self.side.load(&site(service, other, is_slow_started));
+        let load = |service, is_slow_started| {
+            let mut items = site(service, other, is_slow_started);
+            if row.is_shared {
+                share(&mut items, other);
+            }
+            self.side.load(&items)
+        };
         load(one, neighbour != Some("start"))?;
         self.side.rest()?;
         let file = self.side.exchange_dir();
@@ -129,14 +157,14 @@ impl Cluster {
             }
         }
         sleep(Duration::from_millis(500));
-        let time_ms = match event {
+        let time_ms = match row.event {
             Event::PowerLoss => self.failover_ms("off --keep", "fence-request")?,
             Event::Crash => self.crash_ms(one)?,
             Event::Move => self.move_ms(coordinator)?,
         };
         // The operation may have removed it.
         let _ = fs::remove_file(&file);
-        if matches!(event, Event::PowerLoss) {
+        if matches!(row.event, Event::PowerLoss) {
             self.recover()?;
         }
         self.side
@@ -205,4 +233,43 @@ fn site(service: &str, slow: &str, is_slow_started: bool) -> Vec<Item> {
         xml,
     }));
     items
+}
+
+/// Lets both resources need a storage clone, a label and capacity. The service fails over to the node of the slow one.
+fn share(items: &mut Vec<Item>, slow: &str) {
+    let set = |kind: &str, id: &str, name: &str, value: &str| {
+        format!(
+            r#"<{kind} id="{id}-{kind}"><nvpair id="{id}-{name}" name="{name}" value="{value}"/></{kind}>"#
+        )
+    };
+    let mut more = vec![
+        ("crm_config", set("cluster_property_set", "sizes", "placement-strategy", "utilization")),
+        ("node", set("instance_attributes", "NODE", "site", "here")),
+        ("node", set("utilization", "NODE", "cpu", "2")),
+        (
+            "resources",
+            r#"<clone id="stores"><primitive id="store" class="ocf" provider="beside" type="Store"/></clone>"#.to_owned(),
+        ),
+        (
+            "constraints",
+            format!(r#"<rsc_location id="second-home" rsc="service" node="{slow}" score="10"/>"#),
+        ),
+    ];
+    for id in ["service", "slow"] {
+        let start_tag = format!(r#"<primitive id="{id}" "#);
+        let sized = set("utilization", id, "cpu", "1") + "</primitive>";
+        for item in items.iter_mut().filter(|it| it.xml.starts_with(&start_tag)) {
+            item.xml = item.xml.replace("</primitive>", &sized);
+        }
+        let constraints = format!(
+            r#"<rsc_order id="{id}-after" first="stores" then="{id}"/><rsc_colocation id="{id}-with" rsc="{id}" with-rsc="stores" score="INFINITY"/>
+            <rsc_location id="{id}-site" rsc="{id}"><rule id="{id}-rule" score="-INFINITY"><expression id="{id}-if" attribute="site" operation="ne" value="here"/></rule></rsc_location>"#
+        );
+        more.push(("constraints", constraints));
+    }
+    items.extend(more.into_iter().map(|(section, xml)| Item {
+        section,
+        id: String::new(),
+        xml,
+    }));
 }
