@@ -108,7 +108,8 @@ fn wait_for_go() -> Result<(), LabError> {
     }
 }
 
-/// Mounts an empty `/run`, as after every boot, with the shared folder and the node's own folder in it, and a private `/tmp`.
+/// Mounts an empty `/run`, as after every boot, with the shared folder and the node's own folder in it, and a private `/tmp` and
+/// `/dev/shm`. This may hide the lab's directory.
 fn mounts(layout: &Layout, node: &str) -> Result<(), LabError> {
     let run = layout.run(node);
     fs::remove_dir_all(&run).during(|| format!("empty {}", run.display()))?;
@@ -125,6 +126,11 @@ fn mounts(layout: &Layout, node: &str) -> Result<(), LabError> {
     isolate::bind(&run, Path::new("/run"))?;
     std::os::unix::fs::symlink(Inside::mounted().config(), LAB_PATH)
         .during(|| format!("make {LAB_PATH}"))?;
+    // A server that is killed leaves its shared memory there. A chroot may lack the folder.
+    let shared_memory = Path::new("/dev/shm");
+    if shared_memory.is_dir() {
+        isolate::empty(shared_memory)?;
+    }
     isolate::empty(Path::new("/tmp"))
 }
 

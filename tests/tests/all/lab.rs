@@ -50,6 +50,10 @@ fn nodes_are_apart_and_reach_one_another() {
         "{}",
         ended.text
     );
+    let memory = lab.on("beta", "mktemp /dev/shm/XXXXXXXX");
+    let leaked = fs::remove_file(memory.trim()).is_ok();
+    assert!(!leaked, "{memory} was in the machine's shared memory");
+    assert_eq!(lab.on("alpha", "ls /dev/shm"), "");
     assert_eq!(reaches(&lab, "alpha", "192.0.2.2"), REFUSED);
     assert_eq!(reaches(&lab, "alpha", "198.51.100.3"), REFUSED);
     assert_eq!(

@@ -21,8 +21,8 @@ const QUERY_LIMIT: Duration = Duration::from_secs(20);
 
 const MAKE_FOLDER: &str =
     "install -d -o postgres -g postgres /run/node/postgresql /run/node/server-log";
-/// The nodes of a lab share `/dev/shm`, where a killed server would leave its files. The log is on another disk than the data, so
-/// that it is neither copied nor lost.
+/// The lab of an earlier release shares `/dev/shm` with the machine, where a killed server would leave its files. The log is on
+/// another disk than the data, so that it is neither copied nor lost.
 const CONFIGURE: &str = r#"
 cat >>postgresql.conf <<END
 listen_addresses = '*'

@@ -64,7 +64,10 @@ fn a_site_of_the_last_release_is_upgraded_with_failovers_in_both_directions() {
 impl Database {
     fn in_a_site(cluster: Cluster) -> Self {
         cluster.configure(FENCE, "");
-        cluster.run(FIRST_DATA);
+        // The nodes of the last release's lab share `/dev/shm` with the machine, where a killed server would leave its files.
+        cluster.run(&format!(
+            "{FIRST_DATA} && echo 'dynamic_shared_memory_type = sysv' >>{DATA}/postgresql.conf"
+        ));
         let database = Self::with_table(Site::add(cluster, &format!("--data {DATA}")));
         let cluster = &database.site.cluster;
         add_cache(cluster);
