@@ -32,7 +32,7 @@ pub(crate) fn check(workspace: &Workspace, tally: &mut Tally) -> io::Result<()> 
     let listed = committed()?;
     let changes = differences(&listed, &of_sources(workspace, &listed)?);
     print!("{changes}");
-    tally.check(
+    tally.claim(
         "xtask/api lists the public interface (if a change is meant: cargo xtask api)",
         changes.is_empty(),
     );

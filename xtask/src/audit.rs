@@ -65,7 +65,7 @@ fn interfaces(tally: &mut Tally) -> io::Result<()> {
     let workspace = rustdoc::enter(&root)?;
     let current = workspace.describe(Items::All, "api/current")?;
     print!("{}", current.warnings);
-    tally.check("rustdoc has no warnings", current.warnings.is_empty());
+    tally.claim("rustdoc has no warnings", current.warnings.is_empty());
     api::check(&workspace, tally)?;
     let released = rustdoc::enter(&last_release::unpack(last_release::commit())?)?
         .describe(Items::All, "api/released")?;
@@ -73,10 +73,7 @@ fn interfaces(tally: &mut Tally) -> io::Result<()> {
         let mut files = current.files.iter();
         match files.find(|new| new.file_name() == old.file_name()) {
             Some(new) => compare(old, new, tally),
-            None => tally.check(
-                &format!("the crate of {} still exists", old.display()),
-                false,
-            ),
+            None => tally.fail(&format!("the crate of {} no longer exists", old.display())),
         }
     }
     Ok(())
@@ -91,7 +88,7 @@ fn compare(released: &Path, current: &Path, tally: &mut Tally) {
         "--baseline-rustdoc",
     ]);
     command.arg(released).arg("--current-rustdoc").arg(current);
-    tally.check(
+    tally.claim(
         &format!("{name} is compatible with {}", last_release::commit()),
         run::run(&mut command, Show::OnlyFailure, DEADLINE).ok,
     );

@@ -17,14 +17,14 @@ const FOREIGN: &[&str] = &[
 pub(crate) fn check(tally: &mut Tally) {
     for core in CORES {
         for foreign in FOREIGN {
-            tally.check(
+            tally.claim(
                 &format!("{core} does not depend on {foreign}"),
                 depends(core, foreign) == Some(false),
             );
         }
     }
     for foreign in FOREIGN {
-        tally.check(
+        tally.claim(
             &format!("crmd depends on {foreign}"),
             depends("crmd", foreign) == Some(true),
         );
@@ -39,7 +39,7 @@ pub(crate) fn check(tally: &mut Tally) {
         ("systole", "sim-shell"),
         ("systole", "turmoil"),
     ] {
-        tally.check(
+        tally.claim(
             &format!("{from} does not depend on {to}"),
             depends(from, to) == Some(false),
         );
@@ -51,24 +51,24 @@ pub(crate) fn check(tally: &mut Tally) {
         ("crmd", "process"),
         ("sim-shell", "turmoil"),
     ] {
-        tally.check(
+        tally.claim(
             &format!("{from} depends on {to}"),
             depends(from, to) == Some(true),
         );
     }
     for daemon in ["crmd", "stonithd"] {
         let users = ["systole", "tools", "commands", "lab"].map(|from| depends(from, daemon));
-        tally.check(
+        tally.claim(
             &format!("only the executable depends on {daemon}"),
             users == [true, false, false, false].map(Some),
         );
     }
     for core in ["crmd-core", "stonithd-core"] {
-        tally.check(
+        tally.claim(
             &format!("rules of {core} cannot be disabled in the executable that is tested"),
             is_breakable(&["--workspace"], core) == Some(false),
         );
-        tally.check(
+        tally.claim(
             &format!("rules of {core} can be disabled for the simulators"),
             is_breakable(&["-p", "sim-shell", "--features", "breakages"], core) == Some(true),
         );
@@ -78,10 +78,8 @@ pub(crate) fn check(tally: &mut Tally) {
 /// Returns whether these arguments of cargo build a core whose rules can be disabled, or `None` if cargo failed.
 fn is_breakable(selection: &[&str], core: &str) -> Option<bool> {
     let mut tree = cargo(&["tree", "--locked", "-e", "features", "--depth", "1"]);
-    let answer = tree.args(selection).args(["-i", core]).output().ok()?;
-    let tree = String::from_utf8_lossy(&answer.stdout).into_owned();
-    let known = answer.status.success() && tree.contains(core);
-    known.then(|| tree.contains("\"breakages\""))
+    let tree = run::output(tree.args(selection).args(["-i", core])).ok()?;
+    tree.contains(core).then(|| tree.contains("\"breakages\""))
 }
 
 /// Returns whether a crate depends on another, directly or not, or `None` if cargo failed. What only its tests use does not count.

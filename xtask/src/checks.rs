@@ -2,14 +2,17 @@
 
 use crate::{
     boundaries, features, floors, last_release, packages,
-    programs::{self, BUILD},
+    programs::{self, BUILD, SHARED_FEATURES},
     rpm,
     run::{self, Show, cargo},
     seeds, sshd,
     tally::Tally,
-    testing::{self, Catalog, Choice, Executables, Job, Lane, Selection, Tier},
+    testing::{
+        self, Catalog, Choice, Executables, Job, Kind, Known, Lane, Selection, Tier, of_package,
+    },
 };
 use std::{
+    collections::BTreeMap,
     process::{Command, ExitCode},
     thread,
     time::Duration,
@@ -19,39 +22,77 @@ const QUICK: Duration = Duration::from_secs(120);
 
 /// The name by which the checks that need no compiler are chosen.
 const FORM: &str = "format and boundaries";
+const EXAMPLES: &str = "examples in comments";
 
 /// Runs the chosen checks and tests of a tier. Changes nothing in the sources.
 pub fn test(tier: Tier, choice: &Choice, mut tally: Tally) -> Tally {
-    let mut selection = Selection::new(tier, choice);
-    let checks_form = selection.has(FORM);
-    tally.group("build; meanwhile:");
-    let (catalog, prepared) = thread::scope(|scope| {
-        let prepared = scope.spawn(|| prepare(tier, checks_form, Tally::default()));
-        let catalog = Catalog::build(&selection, &mut tally);
-        tally.end_group();
-        (catalog, prepared.join())
-    });
-    if checks_form {
-        selection.note(FORM, prepared.as_ref().is_ok_and(|it| it.failed() == 0));
-    }
-    match prepared {
-        Ok(prepared) => tally.absorb(prepared),
-        Err(_) => tally.check("the preparation ran to its end", false),
-    }
-    if let Some(catalog) = catalog
-        && let Some(executables) = executables(&catalog, tier, &mut tally)
-    {
-        tally.group("tests, lints and simulated clusters");
-        let mut jobs = Vec::from(whole_workspace());
-        if tier >= Tier::Test {
-            jobs.extend(seeds::jobs(&selection));
+    match Selection::new(tier, choice) {
+        Ok(selection) if selection.has_nothing_to_repeat() => {
+            println!("Nothing to repeat: no remembered failure is among the chosen tests.");
         }
-        jobs.retain(|job| selection.has(&job.name));
-        jobs.extend(catalog.jobs(tier, &executables, &mut tally));
-        testing::run_all(jobs, &mut selection, &mut tally);
+        Ok(selection) => {
+            run_selection(&selection, &mut tally);
+            selection.finish(&mut tally);
+        }
+        Err(error) => tally.fail(&error.to_string()),
     }
-    selection.finish(&mut tally);
     tally
+}
+
+fn run_selection(selection: &Selection, tally: &mut Tally) {
+    let (tier, mut known) = (selection.tier, Known::default());
+    let Some(mut catalog) = build_and_prepare(selection, &mut known, tally) else {
+        return;
+    };
+    let mut checks = Vec::from_iter(compiled_checks(selection).map(|job| (Tier::Verify, job)));
+    checks.extend(seeds::jobs(selection));
+    known.tiers.insert(FORM.to_owned(), Tier::Verify);
+    known
+        .tiers
+        .extend(checks.iter().map(|(tier, job)| (job.name.clone(), *tier)));
+    selection.review(&known, tally);
+    if !selection.repeats_failures() {
+        catalog.leave_later(tier, tally);
+    }
+    if selection.is_whole_packages() {
+        for name in [FORM, EXAMPLES] {
+            tally.skip(&format!("{name} of the workspace: run without -p"));
+        }
+    }
+    if let Some(executables) = executables(&mut catalog, selection, tally) {
+        tally.group("tests, lints and simulated clusters");
+        checks.retain(|(its_tier, job)| *its_tier <= tier && selection.has(&job.name));
+        let checks = checks.into_iter().map(|(_, job)| job);
+        let jobs = checks.chain(catalog.jobs(tier, &executables));
+        testing::run_all(jobs.collect(), selection, tally);
+    }
+}
+
+/// Builds the tests, and meanwhile does what needs no compiler.
+fn build_and_prepare(
+    selection: &Selection,
+    known: &mut Known,
+    tally: &mut Tally,
+) -> Option<Catalog> {
+    let prepare = || {
+        let checks_form = selection.has(FORM);
+        let prepared = prepare(selection.tier, checks_form, Tally::default());
+        if checks_form {
+            selection.note(FORM, prepared.failed() == 0);
+        }
+        prepared
+    };
+    tally.group("build");
+    thread::scope(|scope| {
+        let prepared = scope.spawn(prepare);
+        let catalog = Catalog::build(selection, known, tally);
+        tally.end_group();
+        match prepared.join() {
+            Ok(prepared) => tally.absorb_beside_build(prepared),
+            Err(_) => tally.fail("the preparation ended early"),
+        }
+        catalog
+    })
 }
 
 /// Gets the programs that the tests of a tier need, and checks what needs no compiler.
@@ -72,46 +113,64 @@ pub fn prepare(tier: Tier, checks_form: bool, mut tally: Tally) -> Tally {
 }
 
 /// Builds the executables that the chosen tests start. Returns `None` if ours does not build.
-fn executables(catalog: &Catalog, tier: Tier, tally: &mut Tally) -> Option<Executables> {
+fn executables(
+    catalog: &mut Catalog,
+    selection: &Selection,
+    tally: &mut Tally,
+) -> Option<Executables> {
+    let tier = selection.tier;
     let profile = if tier == Tier::Soak { "release" } else { "dev" };
     let runs = |wanted: Tier| wanted <= tier && catalog.has(wanted);
     if [Tier::Test, Tier::Full, Tier::Soak].into_iter().any(runs) {
         tally.group("executables");
         let is_built = programs::build(profile);
-        tally.check("the executable builds", is_built);
+        selection.note_build("systole", is_built);
+        tally.require(is_built, "the executable does not build");
         is_built.then_some(())?;
     }
-    let built = |release: &str| {
-        Some((
-            release.to_owned(),
-            last_release::executable(release, tally)?,
-        ))
-    };
+    let mut releases = BTreeMap::new();
+    for release in catalog.releases(tier) {
+        let failed_before = tally.failed();
+        let executable = last_release::executable(&release, tally);
+        // Repeating the tests of a release repeats its build.
+        if tally.failed() > failed_before {
+            for test in catalog.withdraw(&release, tier) {
+                selection.note(&test, false);
+                tally.skip(&format!("{test}: its release does not build"));
+            }
+        }
+        releases.extend(executable.map(|executable| (release, executable)));
+    }
     Some(Executables {
         systole: programs::executable(profile),
         sshd: sshd::program(),
-        releases: catalog
-            .releases(tier)
-            .into_iter()
-            .filter_map(built)
-            .collect(),
+        releases,
     })
 }
 
-/// Returns the checks of all crates that need the compiler.
-fn whole_workspace() -> [Job; 2] {
-    let mut clippy = cargo(&["clippy", "--workspace", "--all-targets", "--locked"]);
-    clippy.args(["--quiet", "--", "-D", "warnings"]);
+/// Returns the checks of the workspace that need the compiler, and the format and the lints of single packages.
+fn compiled_checks(selection: &Selection) -> impl Iterator<Item = Job> {
+    let lints = |packages: &[&str]| {
+        let mut clippy = cargo(&["clippy", "--all-targets", "--locked", "--quiet"]);
+        clippy.args(packages).args(["--", "-D", "warnings"]);
+        clippy
+    };
     let examples = cargo(&["test", "--workspace", "--locked", "--doc"]);
-    [
-        ("lints", clippy, false),
-        ("examples in comments", examples, true),
-    ]
-    .map(|(name, command, is_test)| Job {
-        name: name.to_owned(),
+    let mut checks = vec![
+        ("lints".to_owned(), lints(&["--workspace"]), Kind::Check),
+        (EXAMPLES.to_owned(), examples, Kind::Examples),
+    ];
+    for package in selection.singly_checked() {
+        let format = cargo(&["fmt", "--check", "-p", package]);
+        let lints = lints(&["-p", package, "-p", SHARED_FEATURES]);
+        checks.push((of_package("format", package), format, Kind::Check));
+        checks.push((of_package("lints", package), lints, Kind::Check));
+    }
+    checks.into_iter().map(|(name, command, kind)| Job {
+        name,
         command,
         lane: Lane::Idle,
-        is_test,
+        kind,
     })
 }
 

@@ -13,7 +13,7 @@ const FOR_TESTS: &str = "test-util";
 
 pub(crate) fn check(tally: &mut Tally) {
     if let Err(error) = compare(tally) {
-        tally.check(&format!("the features can be listed: {error}"), false);
+        tally.fail(&format!("cannot list the features: {error}"));
     }
 }
 
@@ -33,10 +33,10 @@ fn compare(tally: &mut Tally) -> io::Result<()> {
             Vec::from_iter(differing.clone()).join(", ")
         );
     }
-    tally.check(&what, differing.is_empty());
+    tally.claim(&what, differing.is_empty());
     let is_for_tests = |line: &String| line.contains(FOR_TESTS);
     let shipped = builds(&["--edges=no-dev"])?;
-    tally.check(
+    tally.claim(
         &format!("only tests get the feature {FOR_TESTS}"),
         shared.iter().any(is_for_tests) && !shipped.iter().any(is_for_tests),
     );

@@ -47,7 +47,7 @@ pub(crate) fn check(tally: &mut Tally) {
             println!("       {name}/src/{line}");
         }
         let is_right = wrong.is_empty() && !sources.is_empty();
-        tally.check(&format!("{name} imports only from floors below"), is_right);
+        tally.claim(&format!("{name} imports only from floors below"), is_right);
     }
     for name in WITHOUT_CIRCLES {
         let sources = sources(&run::root().join(name).join("src"));
@@ -56,7 +56,7 @@ pub(crate) fn check(tally: &mut Tally) {
             println!("       in or between circles: {}", wrong.join(", "));
         }
         let is_right = wrong.is_empty() && !sources.is_empty();
-        tally.check(&format!("{name} has no circular imports"), is_right);
+        tally.claim(&format!("{name} has no circular imports"), is_right);
     }
 }
 

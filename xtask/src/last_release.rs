@@ -57,7 +57,10 @@ pub fn executable(release: &str, tally: &mut Tally) -> Option<PathBuf> {
     run::output(&mut git(&["cat-file", "-e", release])).ok()?;
     let tree = unpack(release).inspect_err(|error| println!("{error}"));
     let built = tree.ok().filter(|tree| build(tree));
-    tally.check(&format!("build of the release {release}"), built.is_some());
+    tally.require(
+        built.is_some(),
+        &format!("the release {release} does not build"),
+    );
     Some(built?.join("target/debug/systole"))
 }
 

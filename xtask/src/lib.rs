@@ -11,6 +11,7 @@ pub mod deb;
 pub mod dist;
 mod features;
 mod floors;
+mod interrupt;
 pub mod last_release;
 pub mod packages;
 pub mod programs;

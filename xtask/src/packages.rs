@@ -84,7 +84,7 @@ pub fn install(packages: &[&str], tally: &mut Tally) {
         let written = fs::create_dir_all(file.parent().unwrap_or(file))
             .and_then(|()| fs::write(file, "create_main_cluster = false\n"));
         if let Err(error) = written {
-            return tally.check(&format!("{NO_DATABASE} is written: {error}"), false);
+            return tally.fail(&format!("cannot write {NO_DATABASE}: {error}"));
         }
     }
     let done = run::run(
@@ -92,20 +92,17 @@ pub fn install(packages: &[&str], tally: &mut Tally) {
         Show::OnlyFailure,
         DEADLINE,
     );
-    if keeps_database_away {
-        tally.check(
-            &format!("{NO_DATABASE} is removed"),
-            fs::remove_file(NO_DATABASE).is_ok(),
-        );
+    if keeps_database_away && let Err(error) = fs::remove_file(NO_DATABASE) {
+        tally.fail(&format!("cannot remove {NO_DATABASE}: {error}"));
     }
-    tally.check("the packages are installed", done.ok);
+    tally.require(done.ok, "the packages could not be installed");
     let enabled = enabled_servers();
     let new = Vec::from_iter(enabled.difference(&enabled_before));
     if !new.is_empty() {
         let mut disable = Command::new("systemctl");
         disable.arg("disable").args(new).env("SYSTEMD_OFFLINE", "1");
         let disabled = run::run(&mut disable, Show::OnlyFailure, DEADLINE);
-        tally.check("their servers do not start at a boot", disabled.ok);
+        tally.require(disabled.ok, "the new servers could not be disabled");
     }
 }
 

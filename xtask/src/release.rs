@@ -58,7 +58,7 @@ pub fn release(args: &ReleaseArgs, mut tally: Tally) -> Tally {
         .iter()
         .chain(from_sources)
     {
-        tally.check(&format!("{program} is installed"), run::exists(program));
+        tally.claim(&format!("{program} is installed"), run::exists(program));
     }
     if tally.failed() > 0 {
         return tally;
@@ -106,13 +106,13 @@ pub fn release(args: &ReleaseArgs, mut tally: Tally) -> Tally {
 fn checked_build(args: &ReleaseArgs, tally: &mut Tally) -> Option<PathBuf> {
     let changes =
         run::output(Command::new("git").args(["status", "--porcelain", "--untracked-files=no"]));
-    tally.check(
+    tally.claim(
         "every change is committed",
         changes.is_ok_and(|list| list.is_empty()),
     );
     let is_newer =
         last_release::version().is_some_and(|last| numbers(&last) < numbers(dist::VERSION));
-    tally.check("the version is above that of the last release", is_newer);
+    tally.claim("the version is above that of the last release", is_newer);
     let sysroot = args
         .sysroot
         .as_ref()
@@ -123,7 +123,7 @@ fn checked_build(args: &ReleaseArgs, tally: &mut Tally) -> Option<PathBuf> {
         &Choice::default(),
         Tally::default(),
     ));
-    tally.group("build; meanwhile:");
+    tally.group("release build");
     // The last step of the build uses only one processor.
     let (built, audited) = thread::scope(|scope| {
         let audited = scope.spawn(|| audit::audit(Tally::default()));
@@ -132,12 +132,12 @@ fn checked_build(args: &ReleaseArgs, tally: &mut Tally) -> Option<PathBuf> {
         (built, audited.join())
     });
     match audited {
-        Ok(audited) => tally.absorb(audited),
-        Err(_) => tally.check("the audit ran to its end", false),
+        Ok(audited) => tally.absorb_beside_build(audited),
+        Err(_) => tally.fail("the audit ended early"),
     }
     let program = tally.made("the executable", built)?;
     let is_portable = fs::read(&program).is_ok_and(|bytes| deb::libc_minor(&bytes) <= GLIBC_MINOR);
-    tally.check(
+    tally.claim(
         &format!("it needs no glibc above 2.{GLIBC_MINOR}"),
         is_portable,
     );

@@ -1,8 +1,10 @@
 //! Runs other programs with a deadline and captures their output.
 
+use crate::interrupt::{self, Group};
 use std::{
+    fmt,
     io::{self, BufRead, BufReader, Read},
-    os::unix::process::CommandExt,
+    os::unix::process::ExitStatusExt,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     sync::mpsc,
@@ -16,6 +18,26 @@ pub struct Outcome {
     pub ok: bool,
     /// Standard output and error, in the order in which the lines arrived.
     pub output: String,
+}
+
+/// How a program has ended.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) enum Ending {
+    Exit(i32),
+    Signal(i32),
+    TimedOut,
+    NotRun,
+}
+
+impl fmt::Display for Ending {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Exit(code) => write!(f, "ended with exit code {code}"),
+            Self::Signal(signal) => write!(f, "was killed by {}", interrupt::signal_name(*signal)),
+            Self::TimedOut => f.write_str("timed out and was killed"),
+            Self::NotRun => f.write_str("could not be run"),
+        }
+    }
 }
 
 /// Which lines of a program are shown while it is running.
@@ -75,7 +97,8 @@ pub fn quietly(command: &mut Command, deadline: Duration) -> Outcome {
 
 /// Runs a program that ends by itself, and returns its standard output without the last line break. An error has its message.
 pub(crate) fn output(command: &mut Command) -> io::Result<String> {
-    let reason = match command.output() {
+    let ended = spawn(command).and_then(|(child, _group)| child.wait_with_output());
+    let reason = match ended {
         Ok(ended) if ended.status.success() => {
             return Ok(String::from_utf8_lossy(&ended.stdout).trim_end().to_owned());
         }
@@ -93,19 +116,22 @@ pub(crate) fn output(command: &mut Command) -> io::Result<String> {
 }
 
 fn start(command: &mut Command, show: Show, deadline: Duration) -> Outcome {
-    let child = command
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .process_group(0)
-        .spawn();
-    match child {
-        Ok(child) => watch(child, show, Instant::now() + deadline),
-        Err(e) => Outcome {
-            ok: false,
-            output: format!("cannot start {command:?}: {e}\n"),
-        },
+    let (ending, output) = until_end(command, show, deadline);
+    let ok = ending == Ending::Exit(0);
+    Outcome { ok, output }
+}
+
+/// Runs a program, and returns how it has ended and its output.
+pub(crate) fn until_end(command: &mut Command, show: Show, deadline: Duration) -> (Ending, String) {
+    match spawn(command) {
+        Ok((child, group)) => watch(child, &group, show, Instant::now() + deadline),
+        Err(e) => (Ending::NotRun, format!("cannot start {command:?}: {e}\n")),
     }
+}
+
+fn spawn(command: &mut Command) -> io::Result<(Child, Group)> {
+    command.stdin(Stdio::null());
+    Group::spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped()))
 }
 
 fn in_words(command: &Command) -> String {
@@ -119,7 +145,7 @@ fn in_words(command: &Command) -> String {
     words.join(" ")
 }
 
-fn watch(mut child: Child, show: Show, deadline: Instant) -> Outcome {
+fn watch(mut child: Child, group: &Group, show: Show, deadline: Instant) -> (Ending, String) {
     let (lines, incoming) = mpsc::channel();
     if let Some(out) = child.stdout.take() {
         read_lines(out, lines.clone());
@@ -140,15 +166,18 @@ fn watch(mut child: Child, show: Show, deadline: Instant) -> Outcome {
             }
             Err(mpsc::RecvTimeoutError::Disconnected) => break,
             Err(mpsc::RecvTimeoutError::Timeout) => {
-                end_group(&child);
+                group.kill();
                 output.push_str("xtask: timed out and was killed\n");
                 let _ = child.wait();
-                return Outcome { ok: false, output };
+                return (Ending::TimedOut, output);
             }
         }
     }
-    let ok = child.wait().is_ok_and(|status| status.success());
-    Outcome { ok, output }
+    let ending = child.wait().ok().and_then(|status| {
+        let signal = status.signal().map(Ending::Signal);
+        status.code().map(Ending::Exit).or(signal)
+    });
+    (ending.unwrap_or(Ending::NotRun), output)
 }
 
 fn read_lines(from: impl Read + Send + 'static, to: mpsc::Sender<String>) {
@@ -162,12 +191,6 @@ fn read_lines(from: impl Read + Send + 'static, to: mpsc::Sender<String>) {
             }
         }
     });
-}
-
-/// Kills a child's process group, which contains only the child and its descendants.
-fn end_group(child: &Child) {
-    let group = format!("-{}", child.id());
-    let _ = Command::new("kill").args(["-KILL", "--", &group]).status();
 }
 
 /// Returns whether a program is installed.

@@ -3,7 +3,7 @@
 use crate::{
     programs::executable,
     simulate::{LARGE_SIZES, SMALL_SIZES},
-    testing::{Job, Lane, Selection, Tier, kept_file},
+    testing::{Job, Kind, Lane, Selection, Tier, kept_file},
 };
 use std::{fs, process::Command, time::SystemTime};
 
@@ -37,28 +37,38 @@ const NEW: [(&str, &str); 5] = [
     ("sim-shell", "--runs 4"),
 ];
 
-/// Returns the runs of the simulators in a selection's tier.
-pub(crate) fn jobs(selection: &Selection) -> Vec<Job> {
-    let mut jobs = Vec::from_iter(FIXED.map(|(program, words)| job(program, words, words)));
-    // The quorum without `--majority` is not the default.
-    let is_due = |size: &&str| size.ends_with("--majority") || selection.tier >= Tier::Full;
-    for size in SMALL_SIZES.into_iter().filter(is_due) {
+/// Returns the runs of the simulators, each with its tier.
+pub(crate) fn jobs(selection: &Selection) -> Vec<(Tier, Job)> {
+    let plain = |tier| move |(program, words)| (tier, job(program, words, words));
+    let mut jobs = Vec::from(FIXED.map(plain(Tier::Test)));
+    for size in SMALL_SIZES {
+        // The quorum without `--majority` is not the default.
+        let tier = match size.ends_with("--majority") {
+            true => Tier::Test,
+            false => Tier::Full,
+        };
         let name = format!("--nodes {size} --enumerate 2");
-        jobs.push(job("sim", &name, &format!("{name} --verbs {OUTAGES}")));
+        jobs.push((
+            tier,
+            job("sim", &name, &format!("{name} --verbs {OUTAGES}")),
+        ));
     }
     for size in SMALL_SIZES.iter().chain(&LARGE_SIZES) {
         let words = format!("--nodes {size} --sample 10 --runs 8");
-        jobs.push(job("sim", &words, &words));
+        jobs.push((Tier::Test, job("sim", &words, &words)));
     }
-    if selection.tier >= Tier::Full {
-        jobs.extend(FURTHER.map(|(program, words)| job(program, words, words)));
-        let seed = new_seed(selection);
+    jobs.extend(FURTHER.map(plain(Tier::Full)));
+    let name = |words| format!("{words} with new seeds");
+    let mut new = NEW.map(|(program, words)| job(program, &name(words), words));
+    // The last seed is kept for `--failed` until a run needs another.
+    if selection.tier >= Tier::Full && new.iter().any(|job| selection.has(&job.name)) {
+        let seed = new_seed(selection).to_string();
         println!("The new seeds begin with {seed}.");
-        jobs.extend(NEW.map(|(program, words)| {
-            let name = format!("{words} with new seeds");
-            job(program, &name, &format!("{words} --seed {seed}"))
-        }));
+        for job in &mut new {
+            job.command.args(["--seed", &seed]);
+        }
     }
+    jobs.extend(new.map(|job| (Tier::Full, job)));
     jobs
 }
 
@@ -73,7 +83,7 @@ fn job(program: &str, name: &str, words: &str) -> Job {
             "sim-shell" => Lane::Timed,
             _ => Lane::Idle,
         },
-        is_test: false,
+        kind: Kind::Check,
     }
 }
 

@@ -114,7 +114,7 @@ pub fn sim(args: &SimArgs, mut tally: Tally) -> Tally {
     command.args(args.remotes.then_some("--remotes"));
     command.args(args.broken_agent.then_some("--broken-agent"));
     let outcome = run::run(&mut command, Show::Everything, 4 * BUILD);
-    tally.check("simulated clusters pass every check", outcome.ok);
+    tally.claim("simulated clusters pass every check", outcome.ok);
     tally
 }
 
@@ -145,7 +145,7 @@ fn scripts(args: &SimArgs, mut tally: Tally) -> Tally {
             );
         }
         let outcome = run::run(&mut command, Show::Everything, 4 * BUILD);
-        tally.check(
+        tally.claim(
             &format!("scripts with --nodes {size} pass every check"),
             outcome.ok,
         );
@@ -226,7 +226,7 @@ pub fn sim_shell(args: &ShellArgs, mut tally: Tally) -> Tally {
         (.., true) => "a stonithd that reports \"off\" without proof is detected",
         _ => "clusters of real shells pass every check",
     };
-    tally.check(what, outcome.ok);
+    tally.claim(what, outcome.ok);
     tally
 }
 
@@ -236,7 +236,7 @@ const HISTORIES: [&str; 4] = ["--runs", "20", "--faults-s", "60"];
 /// Checks that the histories of clients that compare and set are linearizable, and that they are not if crmd answers too early.
 pub fn linearizability(mut tally: Tally) -> Tally {
     let tested = run::run(&mut checker("test"), Show::OnlyFailure, BUILD);
-    tally.check("the checker of histories passes its own tests", tested.ok);
+    tally.claim("the checker of histories passes its own tests", tested.ok);
     let checked = |name: &str, more: &[&str]| {
         let dir = run::target().join("histories").join(name);
         fs::create_dir_all(&dir).ok()?;
@@ -252,10 +252,10 @@ pub fn linearizability(mut tally: Tally) -> Tally {
         Some((recorded.ok, run::run(&mut check, Show::Everything, BUILD)))
     };
     let sound = checked("sound", &[]).is_some_and(|(recorded, check)| recorded && check.ok);
-    tally.check("every history is linearizable", sound);
+    tally.claim("every history is linearizable", sound);
     let broken = checked("broken", &["--early-answers"]);
     let noticed = broken.is_some_and(|(_, check)| check.output.contains("NOT LINEARIZABLE"));
-    tally.check("a crmd that answers before the commit is detected", noticed);
+    tally.claim("a crmd that answers before the commit is detected", noticed);
     tally
 }
 
@@ -277,10 +277,10 @@ fn mutations(tally: &mut Tally) {
     for (name, said) in lines {
         let noticed = said.starts_with("noticed: ");
         if noticed || said.starts_with("MISSED ") {
-            tally.check(&format!("a core with {name} is detected"), noticed);
+            tally.claim(&format!("a core with {name} is detected"), noticed);
         }
     }
-    tally.check(
+    tally.claim(
         "every disabled rule of the core is detected by a checker",
         outcome.ok,
     );

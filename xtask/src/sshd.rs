@@ -33,7 +33,9 @@ pub(crate) fn provide(tally: &mut Tally) {
         println!(
             "Unpacking openssh-server into {UNPACKED}, and adding its libraries and the user sshd"
         );
-        tally.made("an ssh server", unpack(&program).map(|()| program));
+        if let Err(error) = unpack(&program) {
+            tally.fail(&format!("cannot unpack an ssh server: {error}"));
+        }
     }
 }
 

@@ -1,16 +1,12 @@
 //! Counts what ran, what failed, and what was skipped and why.
 
-use crate::run::{self, Outcome, Show};
+use crate::run::{self, Show};
 use std::{
     io,
     path::PathBuf,
     process::{Command, ExitCode},
     time::{Duration, Instant},
 };
-
-/// How much of a panic is repeated at the end: lines, and characters of each.
-const PANIC_LINES: usize = 8;
-const PANIC_WIDTH: usize = 300;
 
 const LINTER_DEADLINE: Duration = Duration::from_secs(10 * 60);
 
@@ -20,15 +16,16 @@ pub struct Tally {
     /// The current group of checks and its start time.
     under_way: Option<(&'static str, Instant)>,
     /// The durations of the previous groups.
-    took: Vec<(&'static str, Duration)>,
+    took: Vec<(String, Duration)>,
     passed: u64,
     failures: Vec<String>,
-    failed: u64,
     /// The first lines of what failed tests said. The end of a long log may be all that is kept.
     panics: Vec<String>,
     skipped: Vec<String>,
     /// How many tests belong to a later tier, and its command.
     left: Vec<(usize, &'static str)>,
+    /// What to do about the failures.
+    advice: Option<String>,
 }
 
 impl Tally {
@@ -41,31 +38,76 @@ impl Tally {
     /// Ends the current group of checks.
     pub fn end_group(&mut self) {
         if let Some((name, began)) = self.under_way.take() {
-            self.took.push((name, began.elapsed()));
+            self.took.push((name.to_owned(), began.elapsed()));
         }
     }
 
-    /// Adds the counters of checks that ran in parallel.
+    /// Adds the counters of other checks.
     pub fn absorb(&mut self, mut other: Self) {
         other.end_group();
         self.took.extend(other.took);
         self.passed += other.passed;
-        self.failed += other.failed;
         self.failures.extend(other.failures);
         self.panics.extend(other.panics);
         self.skipped.extend(other.skipped);
         self.left.extend(other.left);
+        self.advice = self.advice.take().or(other.advice);
     }
 
-    /// Records the result of a check. `name` describes what must be true.
+    /// Adds the counters of checks that ran at the same time as a build.
+    pub(crate) fn absorb_beside_build(&mut self, mut other: Self) {
+        other.end_group();
+        for (name, _) in &mut other.took {
+            name.push_str(", during the build");
+        }
+        self.absorb(other);
+    }
+
+    /// Records the result of a check under its name.
     pub fn check(&mut self, name: &str, ok: bool) {
         if ok {
+            println!("ok     {name}");
             self.passed += 1;
         } else {
-            self.failed += 1;
-            self.failures.push(name.to_owned());
+            self.fail(name);
         }
-        println!("{} {name}", if ok { "ok    " } else { "FAILED" });
+    }
+
+    /// Records the result of a check that is named by a sentence which must be true.
+    pub(crate) fn claim(&mut self, sentence: &str, is_true: bool) {
+        match is_true {
+            true => self.check(sentence, true),
+            false => self.fail(&format!("it is not true that {sentence}")),
+        }
+    }
+
+    /// Records a step that only prepares for tests, such as a build. It counts only if it has failed, with this text.
+    pub(crate) fn require(&mut self, ok: bool, failure: &str) {
+        if !ok {
+            self.fail(failure);
+        }
+    }
+
+    /// Records what has gone wrong.
+    pub(crate) fn fail(&mut self, what: &str) {
+        println!("FAILED {what}");
+        self.add_failure(what.to_owned(), Vec::new());
+    }
+
+    /// Counts tests as passed, and prints nothing.
+    pub(crate) fn add_passed(&mut self, tests: u64) {
+        self.passed += tests;
+    }
+
+    /// Counts a failure, and prints nothing before the summary.
+    pub(crate) fn add_failure(&mut self, what: String, panic: Vec<String>) {
+        self.failures.push(what);
+        self.panics.extend(panic);
+    }
+
+    /// Sets a line that follows the failures in the summary.
+    pub(crate) fn advise(&mut self, advice: String) {
+        self.advice = Some(advice);
     }
 
     /// Records whether a file could be made, and returns it.
@@ -100,46 +142,9 @@ impl Tally {
         self.left.extend((tests > 0).then_some((tests, command)));
     }
 
-    /// Records the verdict of a program, and shows its output if it has failed.
-    pub(crate) fn program(&mut self, step: &str, ran: &Outcome) {
-        if !ran.ok {
-            print!("{}", ran.output);
-        }
-        self.check(step, ran.ok);
-    }
-
-    /// Adds the counters from the output of a test program, and shows that output if it has failed. A test that has passed gets a
-    /// line only if it is notable.
-    pub(crate) fn test(&mut self, step: &str, ran: &Outcome, is_notable: bool) {
-        if !ran.ok {
-            println!("{}FAILED {step}", ran.output);
-        } else if !skips(&ran.output).is_empty() {
-            println!("skip   {step}");
-        } else if is_notable {
-            println!("ok     {step}");
-        }
-        self.count(step, ran);
-    }
-
-    fn count(&mut self, step: &str, ran: &Outcome) {
-        let (ended_well, failed) = counts(&ran.output);
-        let skipped = skips(&ran.output);
-        self.passed += ended_well.saturating_sub(skipped.len() as u64);
-        self.skipped.extend(skipped);
-        if ran.ok {
-            return;
-        }
-        self.failed += failed.max(1);
-        self.panics.extend(panics(&ran.output));
-        self.failures.extend(match failed {
-            0 => vec![format!("{step}: did not build, or ended early")],
-            _ => failed_tests(&ran.output),
-        });
-    }
-
     /// Returns the number of failures so far.
     pub fn failed(&self) -> u64 {
-        self.failed
+        self.failures.len() as u64
     }
 
     /// Prints durations, skipped checks, failures and the last line, and returns the exit code.
@@ -162,8 +167,11 @@ impl Tally {
         for what in &self.failures {
             println!("failed: {what}");
         }
+        if let Some(advice) = &self.advice {
+            println!("{advice}");
+        }
         let left: usize = self.left.iter().map(|(tests, _)| tests).sum();
-        let (passed, failed, skipped) = (self.passed, self.failed, self.skipped.len() + left);
+        let (passed, failed, skipped) = (self.passed, self.failed(), self.skipped.len() + left);
         println!("{passed} passed, {failed} failed, {skipped} skipped");
         match failed {
             0 => ExitCode::SUCCESS,
@@ -183,96 +191,24 @@ pub fn script_result(line: &str) -> Option<(&str, bool)> {
     }
 }
 
-/// Returns the numbers of a test program's own result, which is its last: tests may show the output of other test programs.
-/// The output of cargo for examples in comments has one program for each crate.
-fn counts(output: &str) -> (u64, u64) {
-    let results = output.lines().filter(|l| l.starts_with("test result:"));
-    let mut results: Vec<&str> = results.collect();
-    if !output.contains("   Doc-tests ") {
-        results.drain(..results.len().saturating_sub(1));
-    }
-    let sum = |word| results.iter().map(|line| number_before(line, word)).sum();
-    (sum(" passed"), sum(" failed"))
-}
-
-fn number_before(line: &str, word: &str) -> u64 {
-    let before = line.split(word).next().unwrap_or_default();
-    let digits = before.rsplit(|c: char| !c.is_ascii_digit()).next();
-    digits.and_then(|d| d.parse().ok()).unwrap_or(0)
-}
-
-/// Returns the reasons of skipped tests. A test that cannot run here prints a line `skipped: REASON`.
-fn skips(output: &str) -> Vec<String> {
-    let lines = output.lines().map(str::trim);
-    let reasons = lines.filter_map(|l| {
-        l.strip_prefix("skipped: ")
-            .or_else(|| l.strip_prefix("SKIPPED: "))
-    });
-    reasons.map(str::to_owned).collect()
-}
-
-fn failed_tests(output: &str) -> Vec<String> {
-    let lines = output.lines().map(str::trim);
-    let failed = lines.filter_map(|l| l.strip_prefix("test ")?.strip_suffix(" ... FAILED"));
-    failed.map(str::to_owned).collect()
-}
-
-/// Returns the beginning of each failed test's panic.
-fn panics(output: &str) -> Vec<String> {
-    let of_test = |name: String| {
-        let head = format!("thread '{name}'");
-        let lines = output.lines().skip_while(move |l| !l.starts_with(&head));
-        let said =
-            lines.take_while(|l| !l.starts_with("stack backtrace") && !l.starts_with("note:"));
-        let short = said.take(PANIC_LINES);
-        short.map(|line| line.chars().take(PANIC_WIDTH).collect())
-    };
-    failed_tests(output).into_iter().flat_map(of_test).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const OUTPUT: &str = "\
-running 3 tests
-test a ... ok
-test b ... FAILED
-test c ... ok
-skipped: c: no namespaces here
-thread 'b' (7) panicked at b.rs:1:1:
-it is wrong
-note: run with `RUST_BACKTRACE=1`
-test result: ok. 12 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.00s
-test result: FAILED. 2 passed; 1 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.00s
-";
-
-    fn after_failing_with(output: &str) -> Tally {
-        let (mut tally, output) = (Tally::default(), output.to_owned());
-        // Prints nothing, because this test's own output is counted, too.
-        tally.count("unit", &Outcome { ok: false, output });
-        tally
+    #[test]
+    fn a_build_counts_only_if_it_fails() {
+        let mut tally = Tally::default();
+        tally.require(true, "one does not build");
+        tally.require(false, "another does not build");
+        assert_eq!(tally.passed, 0);
+        assert_eq!(tally.failures, ["another does not build"]);
     }
 
     #[test]
-    fn a_program_that_a_test_has_started_is_not_counted() {
-        assert_eq!(counts(OUTPUT), (2, 1));
-        assert_eq!(counts(&format!("   Doc-tests x\n{OUTPUT}")), (14, 1));
-        assert_eq!(failed_tests(OUTPUT), ["b"]);
-        assert_eq!(panics(OUTPUT)[1..], ["it is wrong"]);
-    }
-
-    #[test]
-    fn a_skipped_test_is_not_a_passed_one() {
-        let tally = after_failing_with(OUTPUT);
-        assert_eq!((tally.passed, tally.failed), (1, 1));
-        assert_eq!(tally.skipped, ["c: no namespaces here"]);
-    }
-
-    #[test]
-    fn a_broken_build_is_a_failure() {
-        let tally = after_failing_with("error: could not compile");
-        assert_eq!(tally.failed(), 1);
+    fn a_failure_does_not_state_what_should_have_been() {
+        let mut tally = Tally::default();
+        tally.claim("cib is pure", false);
+        assert_eq!(tally.failures, ["it is not true that cib is pure"]);
     }
 
     #[test]

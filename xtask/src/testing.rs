@@ -5,20 +5,23 @@
 
 mod catalog;
 mod choice;
+mod failures;
 mod meter;
 mod pool;
 mod times;
+mod verdict;
 
 pub use choice::{Choice, Tier};
 pub(crate) use {
     catalog::{Catalog, Executables},
-    choice::Selection,
+    choice::{Known, Selection, of_package},
     pool::{Job, Lane},
+    verdict::Kind,
 };
 
 use crate::{run, tally::Tally};
 use std::path::PathBuf;
-use times::Times;
+use {pool::Report, times::Times, verdict::Verdict};
 
 /// Returns a file in which a run leaves something for the next.
 pub(crate) fn kept_file(name: &str) -> PathBuf {
@@ -29,18 +32,15 @@ pub(crate) fn kept_file(name: &str) -> PathBuf {
 }
 
 /// Runs the jobs, the longest first. Their times are written to `target/tests/times.tsv`.
-pub(crate) fn run_all(jobs: Vec<Job>, selection: &mut Selection, tally: &mut Tally) {
+pub(crate) fn run_all(jobs: Vec<Job>, selection: &Selection, tally: &mut Tally) {
     let (mut expected, mut measured) = (Times::expected(), Times::default());
-    pool::run(jobs, &expected, |job, ran, cost| {
-        selection.note(&job.name, ran.ok);
-        let step = format!("{} ({cost})", job.name);
-        if job.is_test {
-            tally.test(&step, &ran, cost.is_notable());
-        } else {
-            tally.program(&step, &ran);
-        }
-        if ran.ok {
-            measured.insert(job.name, cost);
+    pool::run(jobs, &expected, |job, report| {
+        let verdict = job.kind.judge(report.ending, &report.output);
+        let ok = !matches!(verdict, Verdict::Failed { .. });
+        selection.note(&job.name, ok);
+        record(&job, &report, verdict, tally);
+        if ok {
+            measured.insert(job.name, report.cost);
         }
     });
     measured.print_summary();
@@ -49,6 +49,25 @@ pub(crate) fn run_all(jobs: Vec<Job>, selection: &mut Selection, tally: &mut Tal
         written = written.and_then(|()| expected.record(measured, selection.is_everything()));
     }
     if let Err(error) = written {
-        tally.check(&format!("the times are recorded: {error}"), false);
+        tally.fail(&format!("cannot record the times: {error}"));
+    }
+}
+
+/// Counts a job, and shows its output if it has failed. A test that has passed gets a line only if it is notable.
+fn record(job: &Job, report: &Report, verdict: Verdict, tally: &mut Tally) {
+    let (name, cost) = (&job.name, report.cost);
+    match verdict {
+        Verdict::Passed(count) => {
+            if cost.is_notable() || !matches!(job.kind, Kind::Test(_)) {
+                println!("ok     {name} ({cost})");
+            }
+            tally.add_passed(count);
+        }
+        Verdict::Skipped(reason) => tally.skip(&format!("{name}: {reason}")),
+        Verdict::Failed { how, panic } => {
+            let what = how.map_or_else(|| name.clone(), |how| format!("{name} {how}"));
+            println!("{}FAILED {what} ({cost})", report.output);
+            tally.add_failure(what, panic);
+        }
     }
 }

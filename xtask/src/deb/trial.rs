@@ -62,7 +62,7 @@ pub(super) fn try_it(program: &Path, format: &str, suite: &str, tally: &mut Tall
     if !is_whole {
         print!("{}", tried.output);
     }
-    tally.check(&format!("{trial}: the trial ran to its end"), is_whole);
+    tally.claim(&format!("the trial ran to its end ({trial})"), is_whole);
     for (line, ok) in results {
         tally.check(&format!("{trial}: {line}"), ok);
     }

@@ -1,6 +1,6 @@
 //! Builds the test programs, and lists their tests.
 
-use super::{Job, Lane, Selection, Tier};
+use super::{Job, Kind, Known, Lane, Selection, Tier};
 use crate::{
     last_release,
     programs::{BUILD, SHARED_FEATURES},
@@ -76,6 +76,32 @@ impl Program {
         let with_reason = |path: &str| (path.to_owned(), reason_of(path, &reasons));
         Some(listed(&all).map(with_reason).collect())
     }
+
+    /// Adds its tests to a list, and returns what is wrong with those that it cannot add.
+    fn add_tests(&self, tests: &mut Vec<Test>) -> Vec<String> {
+        let Some(listed) = self.tests() else {
+            return vec![format!("{} does not list its tests", self.path.display())];
+        };
+        let mut faults = Vec::new();
+        for (path, reason) in listed {
+            let reason = reason.as_deref();
+            match place(&self.package, reason) {
+                Ok(Some((tier, lane))) => tests.push(Test {
+                    program: self.clone(),
+                    path,
+                    tier,
+                    lane,
+                    release: reason.and_then(release_in).map(str::to_owned),
+                }),
+                Ok(None) => {}
+                Err(()) => faults.push(unknown_reason(
+                    &format!("{}::{path}", self.package),
+                    reason.unwrap_or_default(),
+                )),
+            }
+        }
+        faults
+    }
 }
 
 struct Test {
@@ -105,33 +131,37 @@ pub(crate) struct Executables {
 pub(crate) struct Catalog(Vec<Test>);
 
 impl Catalog {
-    /// Builds the packages that can have a chosen test. Returns `None` if that fails.
-    pub(crate) fn build(selection: &Selection, tally: &mut Tally) -> Option<Self> {
-        let programs = build(selection);
-        tally.check("the tests build", programs.is_some());
-        let mut chosen = Vec::new();
-        for program in programs? {
-            let Some(tests) = program.tests() else {
-                let file = program.path.display();
-                tally.check(&format!("{file} lists its tests"), false);
-                continue;
-            };
-            for (path, reason) in tests {
-                match place(&program.package, reason.as_deref()) {
-                    Ok(Some((tier, lane))) => chosen.push(Test {
-                        program: program.clone(),
-                        path,
-                        tier,
-                        lane,
-                        release: reason.as_deref().and_then(release_in).map(str::to_owned),
-                    }),
-                    Ok(None) => {}
-                    Err(()) => tally.check(&format!("{path} is ignored for a known reason"), false),
-                }
+    /// Builds the packages that can have a chosen test, and adds all their tests to `known`. Returns `None` if the build fails.
+    pub(crate) fn build(
+        selection: &Selection,
+        known: &mut Known,
+        tally: &mut Tally,
+    ) -> Option<Self> {
+        let packages = selection.packages();
+        let Some(programs) = build(&packages, selection.is_workspace(&packages)) else {
+            packages
+                .iter()
+                .for_each(|package| selection.note_build(package, false));
+            tally.fail("the tests do not build");
+            return None;
+        };
+        let (mut tests, mut faulty) = (Vec::new(), BTreeSet::new());
+        for program in &programs {
+            for fault in program.add_tests(&mut tests) {
+                faulty.insert(program.package.as_str());
+                tally.fail(&fault);
             }
         }
-        chosen.retain(|test| selection.has(&test.name()));
-        Some(Self(chosen))
+        for package in packages {
+            let is_listed = !faulty.contains(package);
+            selection.note_build(package, is_listed);
+            known.listed.extend(is_listed.then(|| package.to_owned()));
+        }
+        known
+            .tiers
+            .extend(tests.iter().map(|test| (test.name(), test.tier)));
+        tests.retain(|test| selection.has(&test.name()));
+        Some(Self(tests))
     }
 
     /// Returns whether a test of this tier is chosen.
@@ -140,17 +170,31 @@ impl Catalog {
     }
 
     /// Returns the releases that the tests up to a tier upgrade from.
-    pub(crate) fn releases(&self, tier: Tier) -> BTreeSet<&str> {
+    pub(crate) fn releases(&self, tier: Tier) -> BTreeSet<String> {
         let due = self.0.iter().filter(|test| test.tier <= tier);
-        due.filter_map(|test| test.release.as_deref()).collect()
+        due.filter_map(|test| test.release.clone()).collect()
     }
 
-    /// Returns the tests up to a tier. The others are counted as skipped.
-    pub(crate) fn jobs(self, tier: Tier, executables: &Executables, tally: &mut Tally) -> Vec<Job> {
+    /// Takes out the tests up to a tier that upgrade from a release, and returns their names.
+    pub(crate) fn withdraw(&mut self, release: &str, tier: Tier) -> Vec<String> {
+        let needs_it =
+            |test: &mut Test| test.tier <= tier && test.release.as_deref() == Some(release);
+        self.0
+            .extract_if(.., needs_it)
+            .map(|test| test.name())
+            .collect()
+    }
+
+    /// Counts the tests of later tiers as skipped.
+    pub(crate) fn leave_later(&self, tier: Tier, tally: &mut Tally) {
         for later in [Tier::Test, Tier::Full, Tier::Soak] {
             let left = self.0.iter().filter(|it| it.tier == later && later > tier);
             tally.leave(left.count(), later.command());
         }
+    }
+
+    /// Returns the tests up to a tier.
+    pub(crate) fn jobs(self, tier: Tier, executables: &Executables) -> Vec<Job> {
         let job = |test: &Test| {
             let mut command = test.program.command();
             command.args(["--show-output", "--include-ignored", "--exact", &test.path]);
@@ -170,7 +214,7 @@ impl Catalog {
                 name: test.name(),
                 command,
                 lane: test.lane,
-                is_test: true,
+                kind: Kind::Test(test.path.clone()),
             }
         };
         let due = self.0.iter().filter(|test| test.tier <= tier);
@@ -193,6 +237,15 @@ fn place(package: &str, reason: Option<&str>) -> Result<Option<(Tier, Lane)>, ()
     }))
 }
 
+fn unknown_reason(test: &str, reason: &str) -> String {
+    let given = match reason {
+        "" => "without a reason".to_owned(),
+        _ => format!("for the unknown reason {reason:?}"),
+    };
+    let allowed = REASONS.map(|(words, _)| format!("{words:?}")).join(", ");
+    format!("{test} is ignored {given}; a reason must begin with one of {allowed}")
+}
+
 /// Reads a reason that ends with "needs a build of the last release", or with "needs a build of COMMIT".
 fn release_in(reason: &str) -> Option<&str> {
     match reason.split_once("needs a build of ")?.1 {
@@ -201,15 +254,17 @@ fn release_in(reason: &str) -> Option<&str> {
     }
 }
 
-fn build(selection: &Selection) -> Option<Vec<Program>> {
+fn build(packages: &BTreeSet<&str>, is_workspace: bool) -> Option<Vec<Program>> {
+    if packages.is_empty() {
+        return Some(Vec::new());
+    }
     let mut build = cargo(&["build", "--locked", "--bins", "--tests"]);
-    match selection.packages() {
-        Some(packages) => {
-            let packages = packages.into_iter().chain([SHARED_FEATURES]);
-            build.args(packages.flat_map(|name| ["-p", name]))
-        }
-        None => build.arg("--workspace"),
-    };
+    if is_workspace {
+        build.arg("--workspace");
+    } else {
+        let packages = packages.iter().copied().chain([SHARED_FEATURES]);
+        build.args(packages.flat_map(|name| ["-p", name]));
+    }
     if !run::run(&mut build, Show::OnlyFailure, BUILD).ok {
         return None;
     }
@@ -263,6 +318,13 @@ mod tests {
             ]
         );
         assert_eq!(place("sim", None), Ok(Some((Tier::Verify, Lane::Idle))));
+    }
+
+    #[test]
+    fn an_unknown_reason_is_shown_with_the_allowed_ones() {
+        let fault = unknown_reason("cib::odd", "flaky");
+        assert!(fault.starts_with(r#"cib::odd is ignored for the unknown reason "flaky"; "#));
+        assert!(fault.contains(r#""needs ", "#), "{fault}");
     }
 
     #[test]

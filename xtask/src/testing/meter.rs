@@ -3,6 +3,7 @@
 //! The kernel's count for a child would miss most of it: the daemons of a lab are nobody's children, and those of a node that is
 //! switched off are never waited for.
 
+use crate::interrupt;
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -25,14 +26,9 @@ impl Meter {
     /// Returns `None` if no group can be created, as for most users but root.
     pub(super) fn new() -> Option<Self> {
         static GROUPS: AtomicU64 = AtomicU64::new(0);
-        let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
-        let own = groups.lines().find_map(|line| line.strip_prefix("0::"))?;
-        let mut places = MOUNTS
-            .map(|it| PathBuf::from(format!("{it}{own}")))
-            .into_iter();
-        let own = places.find(|place| place.join("cgroup.controllers").exists())?;
+        interrupt::finally(remove_all);
         let number = GROUPS.fetch_add(1, Ordering::Relaxed);
-        let group = own.join(format!("systole-xtask-{}-{number}", process::id()));
+        let group = own_group()?.join(format!("{}{number}", prefix()));
         fs::create_dir(&group).ok().map(|()| Self(group))
     }
 
@@ -54,14 +50,48 @@ impl Meter {
 impl Drop for Meter {
     fn drop(&mut self) {
         // A group is busy until its last process has ended, which may be just after the test.
-        for _ in 0..20 {
-            if remove(&self.0).is_ok() {
-                return;
-            }
-            thread::sleep(Duration::from_millis(100));
+        if !remove_within(2, &[&self.0]) {
+            println!("processes are left in {}", self.0.display());
         }
-        println!("processes are left in {}", self.0.display());
     }
+}
+
+fn own_group() -> Option<PathBuf> {
+    let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
+    let own = groups.lines().find_map(|line| line.strip_prefix("0::"))?;
+    let places = MOUNTS.map(|it| PathBuf::from(format!("{it}{own}")));
+    let is_mounted = |place: &PathBuf| place.join("cgroup.controllers").exists();
+    places.into_iter().find(is_mounted)
+}
+
+/// Returns how the names of this process's groups begin.
+fn prefix() -> String {
+    format!("systole-xtask-{}-", process::id())
+}
+
+/// Removes the groups of an interrupted run. Labs get time to remove themselves, and what is left then is killed.
+fn remove_all() {
+    let entries = own_group().into_iter().flat_map(fs::read_dir).flatten();
+    let is_ours = |entry: &fs::DirEntry| entry.file_name().to_string_lossy().starts_with(&prefix());
+    let groups = Vec::from_iter(entries.flatten().filter(is_ours).map(|entry| entry.path()));
+    if !remove_within(10, &groups) {
+        for group in &groups {
+            let _ = fs::write(group.join("cgroup.kill"), "1");
+        }
+        remove_within(2, &groups);
+    }
+}
+
+/// Returns whether the groups are gone after at most so many seconds.
+fn remove_within(seconds: u32, groups: &[impl AsRef<Path>]) -> bool {
+    let is_gone = |group: &Path| remove(group).is_ok() || !group.exists();
+    for _ in 0..seconds * 10 {
+        if groups.iter().all(|group| is_gone(group.as_ref())) {
+            return true;
+        }
+        thread::sleep(Duration::from_millis(100));
+    }
+    false
 }
 
 /// Removes a group together with those that the hosts of a test have made in it.

@@ -6,8 +6,9 @@
 use super::{
     meter::Meter,
     times::{Cost, Times},
+    verdict::Kind,
 };
-use crate::run::{self, Outcome};
+use crate::run::{self, Ending, Show};
 use std::{
     collections::VecDeque,
     process::Command,
@@ -42,12 +43,18 @@ pub(crate) struct Job {
     pub(crate) name: String,
     pub(crate) command: Command,
     pub(crate) lane: Lane,
-    /// Whether its output is that of a test program. Otherwise only its exit code counts.
-    pub(crate) is_test: bool,
+    pub(crate) kind: Kind,
+}
+
+/// What a job has done.
+pub(super) struct Report {
+    pub(super) ending: Ending,
+    pub(super) output: String,
+    pub(super) cost: Cost,
 }
 
 impl Job {
-    fn run(&self) -> (Outcome, Cost) {
+    fn run(&self) -> Report {
         let meter = Meter::new();
         let mut command = meter
             .as_ref()
@@ -59,17 +66,22 @@ impl Job {
         command.args(["nice", "-n", niceness]);
         let began = Instant::now();
         let deadline = Duration::from_secs(deadline_min * 60);
-        let outcome = run::quietly(append(&mut command, &self.command), deadline);
+        append(&mut command, &self.command);
+        let (ending, output) = run::until_end(&mut command, Show::Nothing, deadline);
         let cost = Cost {
             duration_s: began.elapsed().as_secs_f64(),
             processor_s: meter.and_then(|meter| meter.processor_s()),
         };
-        (outcome, cost)
+        Report {
+            ending,
+            output,
+            cost,
+        }
     }
 }
 
 /// Gives a launcher the program that it is to run, with its arguments, variables and folder.
-fn append<'a>(launcher: &'a mut Command, program: &Command) -> &'a mut Command {
+fn append(launcher: &mut Command, program: &Command) {
     for (name, value) in program.get_envs() {
         match value {
             Some(value) => launcher.env(name, value),
@@ -79,33 +91,33 @@ fn append<'a>(launcher: &'a mut Command, program: &Command) -> &'a mut Command {
     if let Some(folder) = program.get_current_dir() {
         launcher.current_dir(folder);
     }
-    launcher.arg(program.get_program()).args(program.get_args())
+    launcher.arg(program.get_program()).args(program.get_args());
 }
 
 /// Runs all jobs, and reports each when it has ended.
-pub(super) fn run(jobs: Vec<Job>, expected: &Times, mut ended: impl FnMut(Job, Outcome, Cost)) {
+pub(super) fn run(jobs: Vec<Job>, expected: &Times, mut ended: impl FnMut(Job, Report)) {
     let cores = thread::available_parallelism().map_or(1, |cores| cores.get());
     let jobs = jobs.into_iter().map(|job| {
         let (lane, cost) = (job.lane, expected.get(&job.name));
         (job, lane, cost)
     });
     let mut queue = Queue::new(jobs.collect(), cores as f64);
-    let (report, reports) = mpsc::channel();
+    let (sender, reports) = mpsc::channel();
     thread::scope(|scope| {
         loop {
             while let Some((job, slot)) = queue.start_next() {
-                let report = report.clone();
+                let sender = sender.clone();
                 scope.spawn(move || {
-                    let (outcome, cost) = job.run();
-                    let _ = report.send((job, slot, outcome, cost));
+                    let report = job.run();
+                    let _ = sender.send((job, slot, report));
                 });
             }
             if queue.running.is_empty() {
                 return;
             }
-            if let Ok((job, slot, outcome, cost)) = reports.recv() {
+            if let Ok((job, slot, report)) = reports.recv() {
                 queue.end(slot);
-                ended(job, outcome, cost);
+                ended(job, report);
             }
         }
     });
@@ -249,14 +261,14 @@ mod tests {
                 name: number.to_string(),
                 command,
                 lane: [Lane::Timed, Lane::Idle, Lane::Alone][number % 3],
-                is_test: false,
+                kind: Kind::Check,
             }
         };
         let mut reported = Vec::new();
         let jobs = (0..10).map(job).collect();
-        run(jobs, &Times::default(), |job, outcome, _| {
-            assert_eq!(outcome.output, format!("{} /usr\n", job.name));
-            assert_eq!(outcome.ok, job.name != "3");
+        run(jobs, &Times::default(), |job, report| {
+            assert_eq!(report.output, format!("{} /usr\n", job.name));
+            assert_eq!(report.ending, Ending::Exit((job.name == "3").into()));
             reported.push(job.name);
         });
         reported.sort();
