@@ -18,7 +18,10 @@ pub use news::News;
 
 use crate::{
     ledger::families::Families,
-    model::{Act, ActIx, Cluster, Kind, NodeIx, Role, RscIx, Table, Task, graph::Action},
+    model::{
+        Act, ActIx, Cluster, Kind, NodeIx, Role, RscIx, Table, Task,
+        graph::{Action, Graph},
+    },
     plan::produce::number,
     value::names::base_name,
 };
@@ -33,17 +36,14 @@ pub(super) type Name = Arc<str>;
 #[non_exhaustive]
 pub struct Family(usize);
 
-/// Which actions get a free slot first.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// Why an action gets a free slot before others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Urgency {
     /// It completes a live migration that has begun.
     Migration,
     /// Its family is down, has failed, or lacks a promoted instance.
     Recovery,
-    /// Anything else.
-    #[default]
-    Usual,
 }
 
 /// How the resources and actions of one decision are related.
@@ -56,8 +56,14 @@ pub struct Relations {
     actions: Vec<Option<Family>>,
     /// The ids of the actions that complete a migration.
     second_halves: BTreeSet<u32>,
+    /// Those of them whose migration has begun. They do not wait with the rest of their family.
+    pub(super) lone_halves: BTreeSet<u32>,
     /// The second family waits for all operations of the first.
     followers: BTreeSet<(Family, Family)>,
+    /// The second family waits for the operations of the first on the nodes where it changes itself.
+    local_followers: BTreeSet<(Family, Family)>,
+    /// Edges of the graph that need not be kept, each from an input to its action.
+    pub(super) needless_inputs: BTreeSet<(u32, u32)>,
     /// The families that read a transient attribute which any resource may set.
     pub(super) watchers: BTreeSet<Family>,
     /// The families that read each node attribute.
@@ -130,29 +136,54 @@ impl Relations {
             .chain(others)
     }
 
-    /// Which actions an action of the graph goes before when slots are scarce.
+    /// The actions of the graph that go before others when slots are scarce. What a recovery waits for is as urgent as that itself.
     #[must_use]
-    pub fn urgency(&self, id: u32) -> Urgency {
-        if self.second_halves.contains(&id) {
-            return Urgency::Migration;
+    pub fn urgent_actions(&self, graph: &Graph) -> BTreeMap<u32, Urgency> {
+        let steps = graph.synapses.iter();
+        let inputs = steps.flat_map(|it| it.actions.iter().map(|action| (action.id, &it.inputs)));
+        let mut inputs = BTreeMap::from_iter(inputs);
+        let down = self.families.iter().filter(|it| it.is_down);
+        let mut found = Vec::from_iter(down.flat_map(|it| &it.actions).copied());
+        let mut families = BTreeSet::new();
+        while let Some(id) = found.pop() {
+            families.extend(self.family_of_action(id));
+            found.extend(inputs.remove(&id).into_iter().flatten());
         }
-        let family = self.family_of_action(id);
-        match family.and_then(|it| self.families.get(it.0)) {
-            Some(members) if members.is_down => Urgency::Recovery,
-            _ => Urgency::Usual,
-        }
+        let recoveries = families.into_iter().flat_map(|it| self.actions_of(it));
+        let recoveries = recoveries.map(|id| (*id, Urgency::Recovery));
+        let migrations = self
+            .second_halves
+            .iter()
+            .map(|id| (*id, Urgency::Migration));
+        let mut urgent = BTreeMap::from_iter(recoveries);
+        urgent.extend(migrations);
+        urgent
     }
 
-    /// Whether an action of an earlier decision is still a step toward what this one wants.
+    fn is_down(&self, name: &str) -> bool {
+        let members = self.family_of(name).and_then(|it| self.families.get(it.0));
+        members.is_some_and(|it| it.is_down)
+    }
+
+    /// Whether an action of an earlier decision is still a step toward what this one wants. A start is not if something else is now
+    /// to happen to a resource that it needs.
     #[must_use]
-    pub fn still_wants(&self, action: &Action) -> bool {
+    pub fn still_wants(&self, action: &Action, earlier: &Self) -> bool {
         let (Some(resource), Some(node)) = (&action.resource, action.node.as_deref()) else {
             return true;
         };
-        let resource = self.resources.get(base_name(&resource.id));
+        let name = base_name(&resource.id);
+        let resource = self.resources.get(name);
+        let has_new_ground = || {
+            let mut needed = self.ties_of(name).filter(|tie| !tie.kind.is_needed());
+            needed.any(|tie| {
+                let mut changes = self.changes_of(&tie.other).iter();
+                changes.any(|it| !earlier.changes_of(&tie.other).contains(it))
+            })
+        };
         let is_goal = |node: &str, is_promoted: bool| {
             let mut goals = resource.iter().flat_map(|it| &it.goals);
-            goals.any(|goal| *goal.0 == *node && (goal.1 || !is_promoted))
+            goals.any(|goal| *goal.0 == *node && (goal.1 || !is_promoted)) && !has_new_ground()
         };
         let is_planned = |change: Change| {
             let mut changes = resource.iter().flat_map(|it| &it.changes);
@@ -178,14 +209,21 @@ impl Relations {
         node: &str,
     ) -> impl Iterator<Item = Family> {
         let own = self.family_of(name);
-        let followers = own.into_iter().flat_map(|it| self.followers_of(it));
+        let followers = own
+            .into_iter()
+            .flat_map(|it| followers_in(&self.followers, it));
+        let local = own
+            .into_iter()
+            .flat_map(|it| followers_in(&self.local_followers, it));
+        let local = local.filter(move |family| {
+            let mut changes = self
+                .names_of(*family)
+                .iter()
+                .flat_map(|it| self.changes_of(it));
+            changes.any(|(_, at)| **at == *node)
+        });
         let of_node = self.of_nodes.get(node).into_iter().flatten().copied();
-        own.into_iter().chain(followers).chain(of_node)
-    }
-
-    fn followers_of(&self, first: Family) -> impl Iterator<Item = Family> {
-        let all = (first, Family(0))..=(first, Family(usize::MAX));
-        self.followers.range(all).map(|(_, then)| *then)
+        own.into_iter().chain(followers).chain(local).chain(of_node)
     }
 
     /// The names of a family's resources, collections included.
@@ -243,6 +281,11 @@ impl Relations {
         self.families.push(Members::default());
         Family(self.families.len() - 1)
     }
+}
+
+fn followers_in(pairs: &BTreeSet<(Family, Family)>, first: Family) -> impl Iterator<Item = Family> {
+    let all = (first, Family(0))..=(first, Family(usize::MAX));
+    pairs.range(all).map(|(_, then)| *then)
 }
 
 /// What is known of the tables of a cluster while its relations are found.
@@ -326,6 +369,9 @@ fn add_actions(c: &Cluster, index: &Index, relations: &mut Relations) {
         let is_left_behind = a.migratable || c.rscs[rsc].dangling_migrations.contains(&node);
         if a.task == Task::MigrateFrom || a.task == Task::Stop && is_left_behind {
             relations.second_halves.insert(number(act));
+            let r = &c.rscs[rsc];
+            let has_begun = r.partial_target.is_some() || r.dangling_migrations.contains(&node);
+            relations.lone_halves.extend(has_begun.then(|| number(act)));
         }
         // The start and the stop of a migration are in the graph too, as are the stops that a fencing implies.
         let Some(change) = Change::of(a.task) else {
@@ -372,7 +418,9 @@ fn add_states(c: &Cluster, index: &Index, relations: &mut Relations) {
             let stops = r.actions_of(Task::Stop).any(|it| c.acts[it].in_graph);
             for node in r.running_on.iter().map(|it| &index.nodes[*it]) {
                 members.steady_on.insert(node.clone());
-                unsteady.extend((stops || r.has_failed()).then_some((family, node)));
+                unsteady.extend(
+                    (stops || r.has_failed() || r.due.start_pending).then_some((family, node)),
+                );
             }
         }
         if let Some(node) = r.assigned.filter(|_| r.next_role > Role::Stopped)

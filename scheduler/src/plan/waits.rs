@@ -18,7 +18,7 @@ use super::relations::{
     Family, Name, Relations,
     ties::{Change, Step, Tie, TieKind},
 };
-use crate::model::graph::{ActionKind, Graph};
+use crate::model::graph::{ActionKind, Graph, Synapse};
 
 /// The constraints under which the unfinished operations of some resources have begun. They outlast their deletion, and a coordinator
 /// passes them on to the next.
@@ -31,6 +31,15 @@ impl Ties {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Lets some resources wait for all work of another, whatever ties them.
+    pub fn add_waiting<'a>(&mut self, resource: &str, waiting: impl IntoIterator<Item = &'a str>) {
+        let tie = |other: &str| Tie {
+            other: other.into(),
+            kind: TieKind::Part,
+        };
+        self.add(resource, waiting.into_iter().map(tie).collect());
     }
 
     /// Adds others to these.
@@ -55,7 +64,7 @@ pub struct Waits {
     /// The ties that the last decision may lack, of resources that have had unfinished work ever since they held.
     former: Ties,
     /// For each watcher of an attribute, by its first name: the work that had begun when it first had something to do.
-    watched: BTreeMap<Name, BTreeSet<Work>>,
+    watched: BTreeMap<Name, Arc<BTreeSet<Work>>>,
 }
 
 impl Waits {
@@ -68,7 +77,7 @@ impl Waits {
         }
     }
 
-    /// Takes the relations of a new decision. Frees the starts in its graph from waiting for capacity that they do not need.
+    /// Takes the relations of a new decision. Frees the starts in its graph from waiting for capacity or instances that they do not need.
     pub fn update(&mut self, relations: Arc<Relations>, graph: &mut Graph, work: &[&Work]) {
         let before = std::mem::replace(&mut self.relations, relations);
         let busy = BTreeSet::from_iter(work.iter().filter_map(|it| it.name()));
@@ -87,26 +96,27 @@ impl Waits {
                 changing.entry(node).or_default().extend(work.name());
             }
         }
-        let passes = self.relations.capacity.passes(&changing);
-        for synapse in &mut graph.synapses {
-            if let Some(gate) = synapse.actions.iter().find_map(|it| passes.get(&it.id)) {
-                synapse.inputs.retain(|input| input != gate);
-            }
+        let mut needless = self.relations.capacity.passes(&changing);
+        needless.extend(&self.relations.needless_inputs);
+        for Synapse {
+            actions, inputs, ..
+        } in &mut graph.synapses
+        {
+            inputs.retain(|input| !actions.iter().any(|it| needless.contains(&(*input, it.id))));
         }
     }
 
     fn watch(&mut self, work: &[&Work]) {
         let (relations, mut before) = (&self.relations, std::mem::take(&mut self.watched));
+        let begun = work.iter().filter(|it| it.stage == Stage::Begun);
+        let begun = Arc::new(BTreeSet::from_iter(begun.map(|it| (*it).clone())));
         for names in relations.watchers.iter().map(|it| relations.names_of(*it)) {
             let has_changes = names.iter().any(|it| !relations.changes_of(it).is_empty());
-            let Some(first) = names.first().filter(|_| has_changes) else {
-                continue;
-            };
-            let earlier = before.remove(first);
-            let begun = work.iter().filter(|it| it.stage == Stage::Begun);
-            let begun = begun.filter(|it| earlier.as_ref().is_none_or(|all| all.contains(it)));
-            let begun = begun.map(|it| (*it).clone()).collect();
-            self.watched.insert(first.clone(), begun);
+            if let Some(first) = names.first().filter(|_| has_changes) {
+                let earlier = before.remove(first).map(|it| Arc::new(&*it & &*begun));
+                let awaited = earlier.unwrap_or_else(|| begun.clone());
+                self.watched.insert(first.clone(), awaited);
+            }
         }
     }
 
@@ -135,23 +145,33 @@ impl Waits {
         }
         let mut search = Search::new(&self.relations, graph, work);
         for (cause, work) in work.iter().enumerate() {
-            let families = self.waiting_for(&search, graph, work);
-            search.hold(families, cause);
+            let (hit, others) = match work.name() {
+                Some(name) => {
+                    let own = self
+                        .relations
+                        .family_of(name)
+                        .filter(|_| work.stage != Stage::Lost);
+                    (Vec::from_iter(own), self.waiting_for(&search, name, work))
+                }
+                None => (self.families_on(&work.node, graph), Vec::new()),
+            };
+            search.hold(&hit, others, cause);
         }
         search.held
     }
 
-    fn waiting_for(&self, search: &Search<'_>, graph: &Graph, work: &Work) -> Vec<Family> {
+    /// The families with an action on a node that is being fenced. It may be heard again, but a device is about to hit it.
+    fn families_on(&self, node: &str, graph: &Graph) -> Vec<Family> {
+        let actions = graph.synapses.iter().flat_map(|it| &it.actions);
+        let there = actions.filter(|it| it.kind == ActionKind::Resource);
+        let there = there.filter(|it| work::nodes_of(it).any(|at| at == node));
+        there
+            .filter_map(|it| self.relations.family_of_action(it.id))
+            .collect()
+    }
+
+    fn waiting_for(&self, search: &Search<'_>, name: &str, work: &Work) -> Vec<Family> {
         let relations = &*self.relations;
-        let Some(name) = work.name() else {
-            // The node may be heard again, but a device is about to hit it.
-            let actions = graph.synapses.iter().flat_map(|it| &it.actions);
-            let there = actions.filter(|it| it.kind == ActionKind::Resource);
-            let there = there.filter(|it| work::nodes_of(it).any(|node| node == work.node));
-            return there
-                .filter_map(|it| relations.family_of_action(it.id))
-                .collect();
-        };
         let former = self.former.0.get(name).into_iter().flatten();
         let mut families = search.tied_to(name, work, former);
         if work.stage == Stage::Lost {
@@ -164,8 +184,10 @@ impl Waits {
         for (_, node) in work.changes() {
             families.extend(relations.capacity.gate_for(name, node));
         }
-        let watchers = self.watched.iter().filter(|(_, all)| all.contains(work));
-        families.extend(watchers.filter_map(|(name, _)| relations.family_of(name)));
+        if work.stage == Stage::Begun {
+            let watchers = self.watched.iter().filter(|(_, all)| all.contains(work));
+            families.extend(watchers.filter_map(|(name, _)| relations.family_of(name)));
+        }
         families
     }
 }
@@ -221,15 +243,23 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn step<'n>(&self, name: &str, change: Change, node: &'n str) -> Step<'n> {
-        let is_one_of_several = self.relations.family_of(name).is_some_and(|family| {
-            let mut steady = self.relations.steady_on(family);
-            steady.any(|it| it != node && !self.stopping.contains(&(family, it)))
-        });
+    /// The nodes on which an instance of a clone runs and stays.
+    fn steady_on(&self, name: &str) -> impl Iterator<Item = &str> {
+        self.relations
+            .family_of(name)
+            .into_iter()
+            .flat_map(move |family| {
+                let nodes = self.relations.steady_on(family);
+                nodes.filter(move |it| !self.stopping.contains(&(family, *it)))
+            })
+    }
+
+    fn step<'n>(&self, (name, other): (&str, &str), change: Change, node: &'n str) -> Step<'n> {
         Step {
             change,
             node,
-            is_one_of_several,
+            is_one_of_several: self.steady_on(name).any(|it| it != node),
+            is_beside_steady: self.steady_on(other).any(|it| it == node),
         }
     }
 
@@ -240,15 +270,17 @@ impl<'a> Search<'a> {
         work: &Work,
         ties: impl Iterator<Item = &'t Tie>,
     ) -> Vec<Family> {
-        let steps = work.changes().map(|(it, node)| self.step(name, it, node));
-        let (steps, announced) = (Vec::from_iter(steps), work.announced_change());
+        let announced = work.announced_change();
         let holds_up = |tie: &&Tie| {
+            let step = |(change, node)| self.step((name, &tie.other), change, node);
             let mut planned = self.relations.changes_of(&tie.other).iter();
             tie.kind == TieKind::Part
                 || planned.any(|(change, node)| {
-                    let planned = self.step(&tie.other, *change, node);
-                    announced.is_some_and(|it| tie.kind.awaits_announcement(it, *change))
-                        || steps.iter().any(|it| tie.kind.holds_up(*it, planned))
+                    let planned = self.step((&tie.other, name), *change, node);
+                    announced.is_some_and(|it| tie.kind.awaits_announcement(it, planned))
+                        || work
+                            .changes()
+                            .any(|it| tie.kind.holds_up(step(it), planned))
                 })
         };
         let ties = ties.filter(holds_up);
@@ -271,8 +303,11 @@ impl<'a> Search<'a> {
         families
     }
 
-    fn hold(&mut self, mut families: Vec<Family>, cause: usize) {
-        let mut actions: Vec<u32> = Vec::new();
+    /// Holds up all actions of the families that work has `hit`. Other `families` may still complete a migration.
+    fn hold(&mut self, hit: &[Family], mut families: Vec<Family>, cause: usize) {
+        let relations = self.relations;
+        let hit = BTreeSet::from_iter(hit).into_iter();
+        let mut actions = Vec::from_iter(hit.flat_map(|it| relations.actions_of(*it)).copied());
         loop {
             if let Some(id) = actions.pop() {
                 if !self.held.contains_key(&id) {
@@ -282,7 +317,8 @@ impl<'a> Search<'a> {
                 }
             } else if let Some(family) = families.pop() {
                 if self.families.insert(family) {
-                    actions.extend(self.relations.actions_of(family));
+                    let all = relations.actions_of(family).iter();
+                    actions.extend(all.filter(|id| !relations.lone_halves.contains(id)));
                     families.extend(self.placed_with(family));
                 }
             } else {

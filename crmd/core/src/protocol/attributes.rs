@@ -8,7 +8,7 @@ use crate::{
     entry::SbdDaemon,
     ids::{Incarnation, Index, NodeName, RaftId, Stamp},
     level::Level,
-    view::{Concern, Wait},
+    view::{Awaited, Concern, Wait},
 };
 use cib::fencing::Action;
 use scheduler::Ties;
@@ -423,8 +423,17 @@ impl<'a> Published<'a> {
         self.json(NOTIFYING).unwrap_or_default()
     }
 
+    /// Release 0.5.0 publishes none, but names the resources that wait.
     pub(crate) fn ties(self) -> Ties {
-        self.json(TIES).unwrap_or_default()
+        self.json(TIES).unwrap_or_else(|| {
+            let (mut ties, waits) = (Ties::default(), self.json::<Vec<Wait>>(WAITS));
+            for wait in waits.into_iter().flatten() {
+                if let Awaited::Operation { resource, .. } = &wait.awaited {
+                    ties.add_waiting(resource, wait.resources.iter().map(String::as_str));
+                }
+            }
+            ties
+        })
     }
 
     pub(crate) fn unannounced(self) -> Vec<Unannounced> {

@@ -93,3 +93,19 @@ fn a_promotion_that_ends_between_two_coordinators_is_announced() {
     let place = |call: &str| cluster.calls.iter().position(|it| it == call).unwrap();
     assert!(place("post-promote db b") < place("start ip c"));
 }
+
+#[test]
+fn a_stop_that_nobody_was_to_be_told_of_is_not_announced_later() {
+    let mut cluster = with_database();
+    for node in ["a", "c"] {
+        set_attribute(&mut cluster, node, "standby", "on");
+    }
+    cluster.pass(5_000);
+    cluster.calls.clear();
+    set_attribute(&mut cluster, "b", "standby", "on");
+    set_attribute(&mut cluster, "c", "standby", "off");
+    cluster.pass(5_000);
+    news(&mut cluster);
+    cluster.pass(5_000);
+    assert_eq!(told(&cluster, "c"), ["start", "post-start"]);
+}

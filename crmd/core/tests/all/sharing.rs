@@ -99,6 +99,77 @@ fn a_slow_stop_of_a_clone_holds_up_only_the_starts_on_its_node() {
 }
 
 #[test]
+fn a_service_waits_only_for_the_instance_that_starts_on_its_own_node() {
+    let mut cluster = with_storage();
+    set_attribute(&mut cluster, "a", "standby", "on");
+    cluster.pass(5_000);
+    cluster.takes("store", "start", SLOW_MS);
+    set_attribute(&mut cluster, "a", "standby", "off");
+    cluster.prefer("db", "a");
+    cluster.pass(1_000);
+    cluster.crash("web");
+    cluster.pass(5_000);
+    assert_eq!(cluster.calls_of("web"), ["stop b", "start b"]);
+    assert_eq!(count(&cluster, "start db a"), 0);
+    cluster.pass(SLOW_MS);
+    assert_eq!(cluster.places("db"), ["a"].into());
+}
+
+/// The graph lets the instance start on a only after the stop on c, and so after that of db.
+#[test]
+fn a_service_does_not_wait_for_instances_that_come_and_go_elsewhere() {
+    let mut cluster = with_storage();
+    set_attribute(&mut cluster, "a", "standby", "on");
+    cluster.pass(5_000);
+    cluster.takes("db", "stop", SLOW_MS);
+    set_attribute(&mut cluster, "c", "standby", "on");
+    cluster.pass(1_000);
+    set_attribute(&mut cluster, "a", "standby", "off");
+    cluster.crash("web");
+    cluster.pass(5_000);
+    assert_eq!(cluster.calls_of("web"), ["stop b", "start b"]);
+}
+
+#[test]
+fn a_service_that_is_only_ordered_after_a_clone_waits_for_every_instance() {
+    let store = format!(r#"<clone id="stores">{}</clone>"#, primitive("store"));
+    let order = r#"<rsc_order id="order" first="stores" then="web"/>"#;
+    let mut cluster = cluster(&[(store, ""), (primitive("web"), "b")], order);
+    set_attribute(&mut cluster, "a", "standby", "on");
+    cluster.pass(5_000);
+    cluster.takes("store", "start", SLOW_MS);
+    set_attribute(&mut cluster, "a", "standby", "off");
+    cluster.pass(1_000);
+    cluster.crash("web");
+    cluster.pass(5_000);
+    assert_eq!(
+        awaited_by(&mut cluster, "web"),
+        operation("start", "store", "a")
+    );
+}
+
+#[test]
+fn a_rule_on_what_a_plain_clone_reports_waits_only_for_the_own_node() {
+    let ping = format!(r#"<clone id="pings">{}</clone>"#, primitive("ping"));
+    let rule = r#"<rsc_location id="where" rsc="web"><rule id="rule" score="-INFINITY">
+        <expression id="if" attribute="ping-lost" operation="defined"/></rule></rsc_location>"#;
+    let mut cluster = cluster(&[(ping, ""), (primitive("web"), "b")], rule);
+    set_attribute(&mut cluster, "a", "standby", "on");
+    cluster.pass(5_000);
+    cluster.takes("ping", "start", SLOW_MS);
+    set_attribute(&mut cluster, "a", "standby", "off");
+    cluster.crash("web");
+    cluster.pass(5_000);
+    assert_eq!(cluster.calls_of("web"), ["stop b", "start b"]);
+    cluster.prefer("web", "a");
+    cluster.pass(5_000);
+    assert_eq!(
+        awaited_by(&mut cluster, "web"),
+        operation("start", "ping", "a")
+    );
+}
+
+#[test]
 fn what_needs_a_primary_waits_neither_for_a_replica_nor_for_its_like() {
     let after = |id| {
         format!(
@@ -146,12 +217,14 @@ fn with_rule() -> Cores {
 
 #[test]
 fn a_rule_on_a_label_waits_for_nothing() {
-    let mut cluster = with_rule();
-    describe_nodes(&mut cluster, "instance_attributes", &[("site", "near")]);
-    start_slowly(&mut cluster, "one");
-    cluster.crash("web");
-    cluster.pass(5_000);
-    assert_eq!(cluster.calls_of("web"), ["stop b", "start b"]);
+    for label in ["site", "other"] {
+        let mut cluster = with_rule();
+        describe_nodes(&mut cluster, "instance_attributes", &[(label, "near")]);
+        start_slowly(&mut cluster, "one");
+        cluster.crash("web");
+        cluster.pass(5_000);
+        assert_eq!(cluster.calls_of("web"), ["stop b", "start b"]);
+    }
 }
 
 #[test]
@@ -236,6 +309,77 @@ fn a_migration_is_completed_before_another_begins() {
 }
 
 #[test]
+fn the_second_half_of_a_migration_does_not_wait_for_what_the_first_was_ordered_after() {
+    let store = format!(r#"<clone id="stores">{}</clone>"#, primitive("store"));
+    let machine = primitive_with(
+        "vm",
+        &pairs("vm", "meta_attributes", &[("allow-migrate", "true")]),
+    );
+    let order = r#"<rsc_order id="order" first="stores" then="vm"/>"#;
+    let mut cluster = cluster(&[(store, ""), (machine, "b")], order);
+    set_attribute(&mut cluster, "a", "standby", "on");
+    cluster.pass(5_000);
+    cluster.takes("store", "start", SLOW_MS);
+    cluster.takes("vm", "migrate_to", 5_000);
+    cluster.prefer("vm", "c");
+    cluster.pass(1_000);
+    set_attribute(&mut cluster, "a", "standby", "off");
+    cluster.pass(10_000);
+    assert_eq!(
+        cluster.calls_of("vm"),
+        ["migrate_to b", "migrate_from c", "stop b"]
+    );
+}
+
+#[test]
+fn each_kind_of_ordering_holds_up_only_what_it_orders() {
+    let simple = |more: &str| format!(r#"<rsc_order id="order" first="one" then="two" {more}/>"#);
+    let any = r#"<rsc_order id="order"><resource_set id="firsts" sequential="false" require-all="false"><resource_ref id="one"/></resource_set>
+        <resource_set id="thens"><resource_ref id="two"/></resource_set></rsc_order>"#;
+    for (order, slow, crashed, waits) in [
+        (simple(r#"kind="Serialize""#), "one", "two", true),
+        (simple(r#"kind="Serialize""#), "two", "one", true),
+        (simple(r#"kind="Optional""#), "one", "two", true),
+        (simple(r#"kind="Optional""#), "two", "one", true),
+        (
+            simple(r#"kind="Optional" symmetrical="false""#),
+            "two",
+            "one",
+            false,
+        ),
+        (simple(r#"symmetrical="false""#), "two", "one", true),
+        (any.to_owned(), "two", "one", true),
+    ] {
+        let mut cluster = cluster(&[(primitive("one"), "b"), (primitive("two"), "c")], &order);
+        start_slowly(&mut cluster, slow);
+        cluster.crash(crashed);
+        cluster.pass(10_000);
+        assert_eq!(cluster.places(crashed).is_empty(), waits, "{order} {slow}");
+        cluster.pass(2 * SLOW_MS);
+        assert_eq!(cluster.places(crashed).len(), 1, "{order} {slow}");
+    }
+}
+
+#[test]
+fn a_recovery_does_not_wait_for_a_start_that_is_only_planned() {
+    let moves = pairs("web", "meta_attributes", &[("migration-threshold", "1")]);
+    let resources = [
+        (primitive("db"), ""),
+        (primitive_with("web", &moves), "b"),
+        (primitive("app"), "a"),
+        (primitive("slow"), "a"),
+    ];
+    let orders = r#"<rsc_order id="one" first="db" then="app"/><rsc_order id="two" first="slow" then="app"/>"#;
+    let mut cluster = cluster(&resources, &(needs("web", "db") + orders));
+    start_slowly(&mut cluster, "slow");
+    cluster.crash("web");
+    cluster.pass(8_000);
+    assert_eq!(cluster.places("web").len(), 1, "{:?}", cluster.calls);
+    cluster.pass(SLOW_MS);
+    assert_eq!(cluster.calls_of("app"), ["start a"]);
+}
+
+#[test]
 fn a_recovery_gets_the_next_slot() {
     let mut cluster = with_machines();
     cluster.ask(option("batch-limit", "1"));
@@ -255,6 +399,27 @@ fn a_recovery_gets_the_next_slot() {
         "{:?}",
         cluster.calls
     );
+}
+
+#[test]
+fn what_a_recovery_waits_for_is_as_urgent() {
+    let mut cluster = with_machines();
+    cluster.ask(change("create", "resources", &primitive("app")));
+    cluster.ask(change(
+        "create",
+        "constraints",
+        r#"<rsc_order id="order" first="web" then="app"/>"#,
+    ));
+    cluster.prefer("app", "c");
+    cluster.ask(option("batch-limit", "1"));
+    cluster.pass(5_000);
+    set_attribute(&mut cluster, "b", "standby", "on");
+    cluster.pass(1_000);
+    cluster.crash("web");
+    cluster.ask(option("cluster-delay", "50s"));
+    cluster.pass(14_000);
+    assert_eq!(cluster.calls_of("web"), ["stop c", "start c"]);
+    assert_eq!(cluster.places("app"), ["c"].into());
 }
 
 #[test]

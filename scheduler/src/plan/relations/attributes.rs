@@ -1,7 +1,7 @@
 //! Which resources read a node attribute, and which may set it.
 //!
-//! No agent declares the attributes that it sets, so the names are the only evidence. Without any, a permanent attribute is a label that an
-//! administrator has set, and every resource may set a transient one.
+//! No agent declares the attributes that it sets, so the names are the only evidence. Without any, every resource may be the one if the
+//! status has the attribute. Otherwise it is a label, which an administrator sets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use super::{Index, Relations};
 use crate::{
     model::{Cluster, Kind, RscIx},
     read::constraints::attributes_in,
-    value::{document::section, names::base_name},
+    value::names::base_name,
 };
 
 /// Adds the families that read an attribute, each after those that may set it.
@@ -21,7 +21,7 @@ pub(super) fn add(c: &Cluster, index: &Index, relations: &mut Relations) {
     if read.is_empty() {
         return;
     }
-    let (evidence, labels) = (Evidence::of(c), labels(c));
+    let (evidence, transient) = (Evidence::of(c), transient(c));
     for (reader, attribute) in read {
         // An attribute is often named after the resource that it is meant for. But an agent does set its own promotion score.
         let may_set = |rsc: &RscIx| {
@@ -30,11 +30,20 @@ pub(super) fn add(c: &Cluster, index: &Index, relations: &mut Relations) {
         };
         let setters = Vec::from_iter(evidence.setters_of(&attribute).filter(may_set));
         let family = index.families[reader];
-        if setters.is_empty() && !labels.contains(&*attribute) {
+        if setters.is_empty() && transient.contains(&*attribute) {
             relations.watchers.insert(family);
         }
-        let pairs = setters.into_iter().map(|it| (index.families[it], family));
-        relations.followers.extend(pairs);
+        for setter in setters {
+            // Each instance of a plain clone, such as that of `ping`, reports on its own node. A primary may report on all.
+            let pairs = match c
+                .clone_of(setter)
+                .filter(|it| !c.rscs[*it].traits.promotable)
+            {
+                Some(_) => &mut relations.local_followers,
+                None => &mut relations.followers,
+            };
+            pairs.insert((index.families[setter], family));
+        }
         relations
             .readers
             .entry(attribute)
@@ -43,27 +52,17 @@ pub(super) fn add(c: &Cluster, index: &Index, relations: &mut Relations) {
     }
 }
 
-/// The attributes that some node has permanently, and none in its status.
-fn labels<'a>(c: &Cluster<'a>) -> BTreeSet<&'a str> {
-    let names = |owner: &'a Element| {
-        let sets = owner.children_named("instance_attributes");
-        let pairs = sets.flat_map(|set| set.children_named("nvpair"));
-        pairs.filter_map(|pair| pair.attr("name"))
-    };
-    let nodes = section(c.cib, "nodes")
-        .into_iter()
-        .flat_map(Element::children);
-    let mut labels: BTreeSet<&str> = nodes.flat_map(names).collect();
+/// The attributes that the status of some node has.
+fn transient<'a>(c: &Cluster<'a>) -> BTreeSet<&'a str> {
     let states = c
         .cib
         .child("status")
         .into_iter()
         .flat_map(Element::children);
-    let transient = states.filter_map(|it| it.child("transient_attributes"));
-    for name in transient.flat_map(names) {
-        labels.remove(name);
-    }
-    labels
+    let owners = states.filter_map(|it| it.child("transient_attributes"));
+    let sets = owners.flat_map(|it| it.children_named("instance_attributes"));
+    let pairs = sets.flat_map(|set| set.children_named("nvpair"));
+    pairs.filter_map(|pair| pair.attr("name")).collect()
 }
 
 /// The attributes in location rules, colocations and the rules for parameters.

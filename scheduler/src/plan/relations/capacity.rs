@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{Family, Index, Name, Relations, Urgency, is_probe};
+use super::{Family, Index, Name, Relations, is_probe};
 use crate::{
     act::capacity::matters,
     model::{Cluster, Kind, NodeIx, RscIx, Task},
@@ -35,7 +35,7 @@ struct Room {
     present: BTreeSet<Name>,
     /// The resources that the decision places there.
     placed: BTreeSet<Name>,
-    /// The most urgent ones first.
+    /// Those that are down first.
     arrivals: Vec<Arrival>,
 }
 
@@ -81,10 +81,8 @@ impl Capacity {
                 capacity.count(c, index, rsc);
             }
         }
-        let is_usual = |id: &u32| relations.urgency(*id) == Urgency::Usual;
         for room in capacity.rooms.values_mut() {
-            room.arrivals
-                .sort_by_key(|it| it.actions.iter().all(is_usual));
+            room.arrivals.sort_by_key(|it| !relations.is_down(&it.name));
         }
         capacity
     }
@@ -128,9 +126,9 @@ impl Capacity {
         (!needs_none && !room.placed.contains(name)).then_some(room.family)
     }
 
-    /// The actions that need not wait at a gate, each with that gate. `busy`: the resources with unfinished changes, by node.
-    pub(crate) fn passes(&self, busy: &BTreeMap<&str, BTreeSet<&str>>) -> BTreeMap<u32, u32> {
-        let (mut passes, nobody) = (BTreeMap::new(), BTreeSet::new());
+    /// The edges from a gate to the actions that need not wait there. `busy`: the resources with unfinished changes, by node.
+    pub(crate) fn passes(&self, busy: &BTreeMap<&str, BTreeSet<&str>>) -> BTreeSet<(u32, u32)> {
+        let (mut passes, nobody) = (BTreeSet::new(), BTreeSet::new());
         for (node, room) in &self.rooms {
             let busy = busy.get(&**node).unwrap_or(&nobody);
             let unseen = busy.iter().filter(|name| !room.present.contains(**name));
@@ -150,7 +148,7 @@ impl Capacity {
                 };
                 if needs.iter().all(fits) {
                     add(&mut free, needs, -factor);
-                    passes.extend(arrival.actions.iter().map(|id| (*id, room.gate)));
+                    passes.extend(arrival.actions.iter().map(|id| (room.gate, *id)));
                 }
             }
         }

@@ -2,10 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use cib::options::clone;
 use serde::{Deserialize, Serialize};
 
 use super::{Index, Name, Relations};
-use crate::model::{ActIx, Cluster, End, Relation, Role, RscIx, Task, ar};
+use crate::{
+    model::{ActIx, Cluster, End, Kind, Relation, Role, RscIx, Task, ar},
+    plan::produce::number,
+    value::score::INFINITY,
+};
 
 /// An operation that changes the role of a resource on a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -57,6 +62,8 @@ pub(crate) struct Tie {
 pub(crate) enum TieKind {
     /// Its change `then` is ordered after this one's change `first`.
     Follower { first: Change, then: Change },
+    /// Its start is ordered after that of this clone, of which it needs only the instance on its own node.
+    Neighbour,
     /// Its change `first` is ordered before this one's change `then`.
     Leader {
         first: Change,
@@ -69,7 +76,7 @@ pub(crate) enum TieKind {
     Primary(Reach),
     /// One of the two avoids the other.
     Rival(Reach),
-    /// They were in one family.
+    /// They were in one family, or it is not known what has tied them.
     Part,
 }
 
@@ -98,6 +105,8 @@ pub(crate) struct Step<'a> {
     pub(crate) node: &'a str,
     /// The resource is a clone of which another instance runs and stays.
     pub(crate) is_one_of_several: bool,
+    /// An instance of the other resource runs on this node and stays.
+    pub(crate) is_beside_steady: bool,
 }
 
 impl TieKind {
@@ -119,13 +128,16 @@ impl TieKind {
             Self::Follower { first, then } => {
                 theirs == then && (mine == first || mine == first.inverse() && is_undone)
             }
+            Self::Neighbour => {
+                theirs == Change::Start && !mine.is_of_role() && !planned.is_beside_steady
+            }
             Self::Leader {
                 first,
                 then,
                 strength,
             } => {
                 let is_late = match strength {
-                    Strength::Optional => false,
+                    Strength::Optional => return false,
                     // It would have restarted this resource.
                     Strength::Mandatory => first.brings_up() && !is_spare(planned, Change::Start),
                     Strength::Serialize => true,
@@ -143,9 +155,12 @@ impl TieKind {
     }
 
     /// Whether a planned change of the other resource waits for the notifications after a change of this one.
-    pub(crate) fn awaits_announcement(self, announced: Change, planned: Change) -> bool {
+    pub(crate) fn awaits_announcement(self, announced: Change, planned: Step<'_>) -> bool {
         match self {
-            Self::Follower { first, then } => (first, then) == (announced, planned),
+            Self::Follower { first, then } => (first, then) == (announced, planned.change),
+            Self::Neighbour => {
+                [announced, planned.change] == [Change::Start; 2] && !planned.is_beside_steady
+            }
             kind => kind == Self::Part,
         }
     }
@@ -155,7 +170,7 @@ impl TieKind {
         match self {
             Self::Follower { then, .. } => then.brings_up(),
             Self::Leader { then, .. } => !then.brings_up(),
-            Self::Dependent(_) | Self::Rival(_) | Self::Part => true,
+            Self::Neighbour | Self::Dependent(_) | Self::Rival(_) | Self::Part => true,
             Self::Primary(_) => false,
         }
     }
@@ -163,6 +178,7 @@ impl TieKind {
 
 /// Adds the constraints between different families.
 pub(super) fn add(c: &Cluster, index: &Index, relations: &mut Relations) {
+    let mut neighbours = Vec::new();
     let mut tie = |one: RscIx, kind, other: RscIx, back| {
         if index.families[one] == index.families[other] {
             return;
@@ -185,10 +201,16 @@ pub(super) fn add(c: &Cluster, index: &Index, relations: &mut Relations) {
             then,
             strength,
         };
-        tie(one, TieKind::Follower { first, then }, other, leader);
+        let follower =
+            match [first, then] == [Change::Start; 2] && needs_own_instance(c, other, one) {
+                true if strength != Strength::Serialize => TieKind::Neighbour,
+                _ => TieKind::Follower { first, then },
+            };
+        neighbours.extend((follower == TieKind::Neighbour).then_some((one, other)));
+        tie(one, follower, other, leader);
     }
     for it in c.colocations.iter().filter(|it| it.score != 0) {
-        let is_local = it.attribute.as_deref().is_none_or(|name| name == "#uname");
+        let is_local = it.attribute.as_deref().is_none_or(is_node_name);
         let is_cloned = || c.clone_of(it.primary).is_some() || c.is_bundled(it.primary);
         let reach = match it.primary_role {
             _ if it.score < 0 && is_local => Reach::Node,
@@ -201,6 +223,62 @@ pub(super) fn add(c: &Cluster, index: &Index, relations: &mut Relations) {
             false => (TieKind::Dependent(reach), TieKind::Primary(reach)),
         };
         tie(it.primary, kind, it.dependent, back);
+    }
+    for (clone, then) in neighbours {
+        add_needless_inputs(c, index, relations, clone, then);
+    }
+}
+
+/// Whether a resource that is ordered after a clone needs only the instance on its own node. It keeps running while another one
+/// starts, so it may just as well start then.
+fn needs_own_instance(c: &Cluster, rsc: RscIx, clone: RscIx) -> bool {
+    if c.rscs[clone].kind != Kind::Clone {
+        return false;
+    }
+    let top = c.top_parent(rsc, true);
+    if c.rscs[top].kind >= Kind::Clone {
+        return clone::INTERLEAVE.is_on(&c.rscs[top].meta);
+    }
+    let colocations = [rsc, top].into_iter().flat_map(|it| &c.rscs[it].this_with);
+    colocations.map(|it| &c.colocations[*it]).any(|it| {
+        it.primary == clone
+            && it.score >= INFINITY
+            && it.attribute.as_deref().is_none_or(is_node_name)
+    })
+}
+
+fn is_node_name(attribute: &str) -> bool {
+    attribute == "#uname"
+}
+
+/// Frees a resource from waiting for the start of a whole clone, if it starts only beside instances that run and stay.
+fn add_needless_inputs(
+    c: &Cluster,
+    index: &Index,
+    relations: &mut Relations,
+    clone: RscIx,
+    then: RscIx,
+) {
+    let is_served = {
+        let changes = relations.changes_of(&index.names[then]).iter();
+        let mut starts = changes.filter(|(change, _)| *change == Change::Start);
+        starts.all(|(_, node)| {
+            relations
+                .steady_on(index.families[clone])
+                .any(|it| *it == **node)
+        })
+    };
+    if !is_served {
+        return;
+    }
+    let notified = c.rscs[clone].clone.notices.get(&Task::Start);
+    let ends = c.rscs[clone].actions_of(Task::Running);
+    let ends = Vec::from_iter(ends.chain(notified.map(|it| it.post_done)).map(number));
+    let parts = c.primitives(then).into_iter().chain([then]);
+    let actions = parts.flat_map(|part| &c.rscs[part].actions);
+    for act in actions.filter(|it| matches!(c.acts[**it].task, Task::Start | Task::MigrateTo)) {
+        let inputs = ends.iter().map(|end| (*end, number(*act)));
+        relations.needless_inputs.extend(inputs);
     }
 }
 

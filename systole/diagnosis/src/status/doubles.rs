@@ -28,8 +28,8 @@ pub(super) fn problems(cib: &Element, view: &View) -> Vec<Problem> {
     problems.collect()
 }
 
-/// Whether a resource counts as active on two nodes only because it has begun to migrate from one to the other. Until that is
-/// completed or undone, nobody knows on which it is.
+/// Whether a resource counts as active on two nodes only because it has begun to migrate from one to the other. After a failure it may
+/// be on both, which matters only if the cluster does not stop it there.
 fn is_migrating(cib: &Element, view: &View, resource: &Resource) -> bool {
     let nodes = resource.running_on.iter();
     let nodes = Vec::from_iter(nodes.filter_map(|it| Some(&*view.nodes.get(*it)?.name)));
@@ -38,7 +38,10 @@ fn is_migrating(cib: &Element, view: &View, resource: &Resource) -> bool {
     };
     [(one, other), (other, one)].into_iter().any(|(from, to)| {
         last_result(cib, from, resource).is_some_and(|it| {
-            it.attr("operation") == Some("migrate_to") && it.attr("migrate_target") == Some(to)
+            let has_left = [it.attr("op-status"), it.attr("rc-code")] == [Some("0"); 2];
+            it.attr("operation") == Some("migrate_to")
+                && it.attr("migrate_target") == Some(to)
+                && (has_left || resource.managed)
         })
     })
 }

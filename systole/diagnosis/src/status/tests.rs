@@ -36,14 +36,19 @@ fn a_migration_is_not_called_a_double_run() {
             transition-magic="0:{rc};{call}:{call}:{expected}:a" call-id="{call}" rc-code="{rc}" op-status="0" interval="0" migrate_source="alpha" migrate_target="beta"/>"#
         )
     };
-    let is_alarmed = |on_alpha: &str, on_beta: &str| {
+    let is_alarmed_in = |cluster: &str, on_alpha: &str, on_beta: &str| {
         let beta = format!(
             r#"<node_state id="2" uname="beta" in_ccm="true" crmd="online" join="member" expected="member"><lrm id="2"><lrm_resources>
             <lrm_resource id="web" class="ocf" provider="heartbeat" type="Dummy">{on_beta}</lrm_resource></lrm_resources></lrm></node_state></status>"#
         );
-        let text = CLUSTER.replace("</lrm_resource>", &format!("{on_alpha}</lrm_resource>"));
+        let text = cluster.replace("</lrm_resource>", &format!("{on_alpha}</lrm_resource>"));
         shown(&text.replace("</status>", &beta)).contains("may be damaged")
     };
+    let is_alarmed = |on_alpha: &str, on_beta: &str| is_alarmed_in(CLUSTER, on_alpha, on_beta);
+    let unmanaged = CLUSTER.replace(
+        "<crm_config/>",
+        r#"<crm_config><cluster_property_set id="o"><nvpair id="m" name="maintenance-mode" value="true"/></cluster_property_set></crm_config>"#,
+    );
     let (absent, found) = (
         entry("web_last_0", "monitor", 1, 7, 7),
         entry("web_last_0", "monitor", 9, 0, 7),
@@ -51,6 +56,7 @@ fn a_migration_is_not_called_a_double_run() {
     for rc in [0, 1] {
         let left = entry("web_migrate_to_0", "migrate_to", 4, rc, 0);
         assert!(!is_alarmed(&left, &absent), "{rc}");
+        assert_eq!(is_alarmed_in(&unmanaged, &left, &absent), rc != 0);
     }
     assert!(is_alarmed("", &found));
     let left = entry("web_migrate_to_0", "migrate_to", 4, 0, 0);

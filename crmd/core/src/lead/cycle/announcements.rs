@@ -70,8 +70,8 @@ impl Announcements {
             .or_default()
     }
 
-    /// Takes note of an action that is being ordered.
-    pub(super) fn note_order(&mut self, action: &Action) {
+    /// Takes note of an action that is being ordered, with its graph.
+    pub(super) fn note_order(&mut self, action: &Action, graph: &Graph) {
         let (Some(resource), Some(node)) = (&action.resource, &action.node) else {
             return;
         };
@@ -82,7 +82,10 @@ impl Announcements {
                 owed.is_sent |= operation.is_told_by(parameters, "post");
             }
         } else if NOTIFIED.contains(&&*action.operation) && is_on(parameters, "CRM_meta_notify") {
-            *self.owe(&resource.id, node, &action.operation) = Owed::default();
+            let operation = Operation::new(&resource.id, node, &action.operation);
+            if notifications_in(graph).any(|it| operation.is_told_by(it, "post")) {
+                self.0.insert(operation, Owed::default());
+            }
         }
     }
 
@@ -142,9 +145,7 @@ impl Announcements {
     /// Takes note of a new graph. It implies the operations on the nodes that are to be fenced, and has no notification of an
     /// operation that has failed, or that nobody is to be told of.
     pub(super) fn planned(&mut self, graph: &Graph, is_to_be_fenced: impl Fn(&str) -> bool) {
-        let actions = graph.synapses.iter().flat_map(|it| &it.actions);
-        let notifications = actions.filter(|it| it.operation == "notify");
-        let notifications = Vec::from_iter(notifications.map(|it| &it.attributes));
+        let notifications = Vec::from_iter(notifications_in(graph));
         self.0.retain(|operation, owed| {
             let mut all = notifications.iter();
             !owed.is_marked || all.any(|it| operation.is_told_by(it, "post"))
@@ -186,6 +187,12 @@ impl Operation {
             (name, base_name(instance), node) == (&self.name, base_name(&self.resource), &self.node)
         })
     }
+}
+
+fn notifications_in(graph: &Graph) -> impl Iterator<Item = &Parameters> {
+    let actions = graph.synapses.iter().flat_map(|it| &it.actions);
+    let notifications = actions.filter(|it| it.operation == "notify");
+    notifications.map(|it| &it.attributes)
 }
 
 /// The operations that a notification of this type is about: their name, the instance and its node.

@@ -32,7 +32,9 @@ impl Lead<'_> {
         let now_ms = self.local.facts.ms();
         while let Some(turn) = self.c.planner.next_turn(now_ms, &|it| self.may_begin(it)) {
             if let Some((transition, action)) = self.c.planner.take_turn(turn) {
-                self.c.announcements.note_order(&action);
+                if let Some(t) = self.c.planner.transition(transition) {
+                    self.c.announcements.note_order(&action, t.graph());
+                }
                 self.carry_out(transition, &action);
             }
         }

@@ -36,6 +36,7 @@ pub(crate) struct Transition {
     graph: Graph,
     /// Without them, it is one plan. With them, it has one for each family.
     relations: Option<Arc<Relations>>,
+    urgent: BTreeMap<u32, Urgency>,
     steps: BTreeMap<u32, Step>,
     /// For each synapse, the number of inputs that it still waits for.
     missing: Vec<usize>,
@@ -242,6 +243,10 @@ impl Transition {
             end_reported: graph.synapses.is_empty(),
             node_limit: 0,
             is_aborted: false,
+            urgent: relations
+                .as_ref()
+                .map(|it| it.urgent_actions(&graph))
+                .unwrap_or_default(),
             relations,
             graph,
         };
@@ -379,7 +384,7 @@ impl Transition {
     }
 
     fn rank_of(&self, action: &Action, priority: i32) -> Rank {
-        let class = match self.relations().map(|it| it.urgency(action.id)) {
+        let class = match self.urgent.get(&action.id) {
             _ if action.kind == ActionKind::Pseudo => Class::Pseudo,
             Some(Urgency::Migration) => Class::Migration,
             _ if priority >= NEVER_LEFT_OUT => Class::NeverLeftOut,

@@ -29,7 +29,7 @@ impl Transition {
         };
         let planned = self.actions();
         let planned = planned.filter(|it| self.is_planned(it.id));
-        let unwanted = planned.filter(|it| !later.still_wants(it));
+        let unwanted = planned.filter(|it| !later.still_wants(it, relations));
         let families =
             BTreeSet::from_iter(unwanted.filter_map(|it| relations.family_of_action(it.id)));
         let has_any = !families.is_empty();
