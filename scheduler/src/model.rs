@@ -177,6 +177,8 @@ pub(crate) struct Node {
     pub(crate) standby: bool,
     pub(crate) standby_onfail: bool,
     pub(crate) pending: bool,
+    /// It is a member that is up, and will take resources once it has been admitted.
+    pub(crate) is_coming: bool,
     /// The node is down or unreachable, but what its history shows as active keeps running there. It must not be
     /// touched or started elsewhere. (Systole's own mark in the status, `detached`.)
     pub(crate) detached: bool,

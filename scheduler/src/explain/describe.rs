@@ -317,7 +317,7 @@ fn location(c: &Cluster, ix: usize) -> Reason {
         Some("rsc_location") => {
             let how = match id.as_str() {
                 id if id.starts_with("cli-ban-") => ", made by crm_resource --ban",
-                id if id.starts_with("cli-prefer-") => ", made by crm_resource --move",
+                id if id.starts_with(crate::value::names::MOVE) => ", made by crm_resource --move",
                 _ => "",
             };
             Reason::new(Why::Location, format!("location constraint{how}")).id(id)

@@ -35,6 +35,7 @@ pub(crate) fn stopped_by(c: &Cluster, _rsc: RscIx) -> Option<Setting> {
 /// Turns node health, constraints, failures and stickiness into scores.
 pub(crate) fn apply_criteria(c: &mut Cluster) {
     apply_health(c);
+    suspend_moves(c);
     for at in 0..c.top.len() {
         apply_locations(c, c.top[at]);
     }
@@ -68,6 +69,19 @@ pub(crate) fn apply_constraints(c: &mut Cluster) {
         apply_locations(c, c.top[at]);
         for node in c.nodes.indices() {
             apply_exclusive(c, c.top[at], node);
+        }
+    }
+}
+
+/// A move to a guest that is down counts once the guest runs, like a move to any other node. Until then it would only make the
+/// resource wait for the boot.
+fn suspend_moves(c: &mut Cluster) {
+    let dead = Vec::from_iter(c.nodes.indices().filter(|node| c.is_dead_guest(*node)));
+    let moves = c.locations.iter_mut();
+    let moves = moves.filter(|location| location.id.starts_with(names::MOVE));
+    for (node, score) in moves.flat_map(|location| &mut location.nodes) {
+        if dead.contains(node) {
+            *score = (*score).min(0);
         }
     }
 }
@@ -395,6 +409,7 @@ fn primitive(
         return None;
     }
     c.rscs[rsc].placing.assigning = true;
+    let is_disabled = c.rscs[rsc].next_role == Role::Stopped || stopped_by(c, rsc).is_some();
     colocation::apply_all(c, rsc);
     if c.rscs[rsc].next_role == Role::Stopped {
         add_node_score(c, rsc, None, -INFINITY, resource::TARGET_ROLE.name);
@@ -419,7 +434,7 @@ fn primitive(
     }
     c.rscs[rsc].placing.assigning = false;
     if c.rscs[rsc].is_connection() {
-        connection_assigned(c, rsc);
+        connection_assigned(c, rsc, is_disabled);
     }
     c.rscs[rsc].assigned
 }
@@ -764,17 +779,19 @@ fn show_one(c: &mut Cluster, rsc: RscIx, by: &'static str) {
     reasons::shown(c, rsc, by);
 }
 
-/// Marks a remote node as usable if its connection will be up, and as shutting down if not.
-pub(crate) fn connection_assigned(c: &mut Cluster, rsc: RscIx) {
+/// Marks a remote node as usable if its connection will be up, and as shutting down if not. A node that is heard
+/// goes on while a member is coming that may run the connection, as after a blackout of all members.
+fn connection_assigned(c: &mut Cluster, rsc: RscIx, is_disabled: bool) {
     let Some(node) = c.rscs[rsc].remote_node else {
         return;
     };
     let r = &c.rscs[rsc];
     let up = r.assigned.is_some() && r.next_role != Role::Stopped;
     let (starts, is_guest) = (r.running_on.is_empty(), r.container.is_some());
+    let has_hope = !up && !is_disabled && !is_guest && c.nodes.iter().any(|n| n.is_coming);
     let n = &mut c.nodes[node];
     if !up {
-        n.shutdown = true;
+        n.shutdown |= !(has_hope && n.heard == Some(Heard::Online));
         return;
     }
     // A node with a heartbeat is expected only if the start of its connection will wait for it.

@@ -123,6 +123,9 @@ fn unpack_node_state(c: &mut Cluster, state: &Element) {
     read_modes(c, node);
     read_shutdown(c, node);
     let n = &mut c.nodes[node];
+    n.is_coming = is_in_membership(state)
+        && state.attr("expected") == Some("down")
+        && !(n.standby || n.maintenance || n.shutdown);
     n.probes &= !(n.standby && n.attrs.contains_key(PROBES_WAIT));
     if n.attrs
         .get("resource-discovery-enabled")

@@ -2,6 +2,9 @@
 
 use std::cmp::Ordering;
 
+/// How the ids of the constraints and rules begin with which a person has moved a resource.
+pub(crate) const MOVE: &str = "cli-prefer-";
+
 /// The meta attribute that names the service for which a template has made a resource.
 pub const SERVICE: &str = "systole-service";
 

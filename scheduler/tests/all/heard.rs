@@ -243,3 +243,46 @@ fn an_explanation_names_the_fencing_for_which_a_promotion_waits() {
     assert!(waits("always").starts_with("x must be fenced first"));
     assert_eq!(waits("never"), "");
 }
+
+/// After a blackout, the members are admitted only some moments after the first decision.
+#[test]
+fn a_remote_node_keeps_its_resources_while_a_member_joins_that_will_run_its_connection() {
+    const JOINING: &str = r#"in_ccm="true" crmd="online" join="down" expected="down""#;
+    let stopped = CONNECTION.replace(
+        "/>",
+        r#"><meta_attributes id="m"><nvpair id="t" name="target-role" value="Stopped"/></meta_attributes></primitive>"#,
+    );
+    for fencing in ["true", "false"] {
+        let stops_r = |connection: &str, of_members: &str| {
+            let mut document = document(connection, ONLINE, ONLINE);
+            let options = document.child_or_insert("configuration");
+            let options = options.child_or_insert("crm_config");
+            let pair = Element::nvpair("f", "stonith-enabled", fencing);
+            options.child_or_insert("cluster_property_set").push(pair);
+            let states = document.child_or_insert("status").children_mut();
+            for (state, (id, name)) in states.zip([(1, "a"), (2, "b")]) {
+                let text = format!(r#"<node_state id="{id}" uname="{name}" {of_members}/>"#);
+                *state = Element::parse(&text).unwrap();
+            }
+            steps(&document).iter().any(|step| step == "r_stop_0 x")
+        };
+        assert!(!stops_r(CONNECTION, JOINING), "fencing: {fencing}");
+        assert!(stops_r(CONNECTION, OFF), "fencing: {fencing}");
+        assert!(stops_r(&stopped, JOINING), "fencing: {fencing}");
+    }
+}
+
+#[test]
+fn a_move_does_not_make_a_service_wait_for_the_boot_of_a_guest() {
+    let steps = |of_x: &str| {
+        let text = document(MACHINE, ONLINE, of_x).to_string();
+        let text = text.replace(r#"id="l""#, r#"id="cli-prefer-r""#);
+        let text = text.replace(r#"score="200""#, r#"score="INFINITY""#);
+        let mut steps = steps(&Element::parse(&text).unwrap());
+        steps.retain(|step| step.starts_with("r_"));
+        steps
+    };
+    assert_eq!(steps(ONLINE), [""; 0]);
+    assert_eq!(steps(LOST), ["r_start_0 a"]);
+    assert_eq!(steps(OFF), ["r_start_0 a"]);
+}
