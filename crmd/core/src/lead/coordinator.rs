@@ -160,7 +160,7 @@ impl Coordinator {
     }
 
     /// Whether a node is about to be admitted.
-    fn somebody_comes(&self, local: &Local) -> bool {
+    pub(super) fn somebody_comes(&self, local: &Local) -> bool {
         let held = self.fencing.queued(local.facts.ms()).map(|(node, _)| node);
         self.admissions.waiting().keys().chain(held).any(|node| {
             let member = local.facts.state.members.get(node);

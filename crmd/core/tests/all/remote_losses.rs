@@ -8,6 +8,7 @@ use crate::{
 use crmd_core::{
     entry::{Entry, Grade},
     journal::JournalRecord,
+    request::Request,
 };
 
 #[test]
@@ -74,4 +75,34 @@ fn a_boot_ends_what_a_remote_node_has_left_running() {
     stage.pass(10_000);
     let member = &stage.node.replicated().members["x"];
     assert!(member.detached.is_empty() && member.ended == 1);
+}
+
+/// The only member that can run the connection has booted, and the log takes its time to admit it again.
+#[test]
+fn a_remote_node_is_not_let_go_while_the_host_of_its_connection_is_being_admitted() {
+    let mut stage = with_remote();
+    stage.fences_with = Some(Grade::VerifiedOff);
+    stage.heard.remove("b");
+    stage.pass(20_000);
+    stage.stalls = true;
+    stage.statuses.remove("b");
+    stage.lives.insert("b", (2, "b again", 1));
+    stage.heard.insert("b");
+    stage.pass(400);
+    for node in ["c", "a"] {
+        stage.ask(Request::Attribute {
+            node: node.into(),
+            name: "standby".to_owned(),
+            value: Some("on".to_owned()),
+        });
+    }
+    stage.pass(400);
+    assert!(stage.ran.contains(&("x".to_owned(), "stop".to_owned())));
+    let is_admission = |entry: &Entry| matches!(entry, Entry::Admitted { .. });
+    assert!(stage.held.iter().any(is_admission), "{:?}", stage.held);
+    stage.stalls = false;
+    stage.commit_held();
+    stage.pass(2_000);
+    let is_leave = |entry: &Entry| matches!(entry, Entry::Left { .. });
+    assert!(!stage.applied.iter().any(is_leave));
 }

@@ -144,8 +144,8 @@ impl Lead<'_> {
 
     /// Whether a remote node is to be recorded as having left. It can then be switched off without being fenced.
     ///
-    /// That waits for the end of the transition, in which the connection may only be moving. A guest cannot wait, because the
-    /// same transition may go on to stop its machine.
+    /// That waits for the end of the transition, in which the connection may only be moving, and for a member that may
+    /// run the connection once it is admitted. A guest cannot wait, because the same transition may go on to stop its machine.
     fn is_to_be_let_go(&self, node: &NodeName) -> bool {
         let facts = &self.local.facts;
         let is_guest = facts.machine_of(node).is_some();
@@ -154,7 +154,7 @@ impl Lead<'_> {
                 .status_of(node)
                 .is_some_and(|status| status.resources.running().next().is_some())
         };
-        (is_guest || self.rests())
+        (is_guest || self.rests() && !self.c.somebody_comes(self.local))
             && self.c.queries.is_settled()
             && facts.state.members.get(node).is_some_and(|m| m.is_active())
             && !is_connected(facts, node)
