@@ -132,7 +132,9 @@ pub(crate) fn before_the_end_of_what_is_under_way(mut document: Element) -> Elem
     let states = document.child_mut("status").into_iter();
     let states = states.flat_map(Element::children_mut);
     let lrm = states.filter_map(|s| s.child_mut("lrm")?.child_mut("lrm_resources"));
-    for resource in lrm.flat_map(Element::children_mut) {
+    // An edit would copy a node's list, and the scheduler would have to sort it anew.
+    let busy = lrm.filter(|all| all.children().any(history::is_pending));
+    for resource in busy.flat_map(Element::children_mut) {
         if let Some(before) = history::before_its_end(resource) {
             *resource = before;
         }
@@ -163,7 +165,8 @@ pub(crate) fn without_fencing(mut document: Element) -> Element {
 pub(crate) fn has_unfencing(document: &Element) -> bool {
     let says =
         |e: &Element| e.attr("name") == Some("provides") && e.attr("value") == Some("unfencing");
-    document.descendants().any(says)
+    let configuration = document.children_named("configuration");
+    configuration.flat_map(Element::descendants).any(says)
 }
 
 /// The attributes of `<node_state>` for a standing.

@@ -91,9 +91,8 @@ pub(crate) struct Executor {
     declarations: Declarations,
     reports: Reports,
     link_trouble: LinkTrouble,
-    /// The state of `started` and of the histories at which these were last found to cover everything that may run
-    /// here.
-    all_seen: Option<(u64, u64)>,
+    /// How many histories had been removed when the rest were last found to cover everything that may run here.
+    all_seen: Option<u64>,
     /// The last configured stop time-out of each resource: deleting a resource deletes its time-out too.
     pub(crate) stop_limits_ms: BTreeMap<String, u64>,
     /// Resources running here that the scheduler leaves alone (maintenance, unmanaged).

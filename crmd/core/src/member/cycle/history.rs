@@ -7,7 +7,7 @@ use crate::{
     command::AgentAction,
     input::{AgentOutcome, ExecStatus},
 };
-use cib::Element;
+use cib::{Element, Word};
 use std::collections::BTreeMap;
 
 /// Feature set of the entries (that of Pacemaker 3.0.2).
@@ -288,8 +288,10 @@ pub(crate) fn is_pending(history: &Element) -> bool {
 
 /// The state-changing operations that are in progress, or were when the node was last heard.
 pub(crate) fn pending(history: &Element) -> impl Iterator<Item = &Element> {
-    let entries = history.children_named("lrm_rsc_op");
-    entries.filter(|e| e.attr("op-status") == Some("-1"))
+    const ENTRY: Word = Word::new("lrm_rsc_op");
+    const STATUS: Word = Word::new("op-status");
+    let entries = history.children();
+    entries.filter(|e| e.is(ENTRY) && e.get(STATUS) == Some("-1"))
 }
 
 /// The transition key of a `migrate_to` in progress.

@@ -15,6 +15,10 @@ use crate::{
 /// Changes wait one millisecond for so many histories.
 const HISTORIES_PER_MS: usize = 100;
 
+/// They wait so many times as long while nobody would notice that, which is up to [`UNNOTICED_MS`].
+const THRIFT: usize = 4;
+const UNNOTICED_MS: usize = 250;
+
 /// Each member beyond these adds [`MS_PER_MEMBER`] to the wait, because it makes both the document longer and changes more frequent.
 const FEW_MEMBERS: usize = 7;
 const MS_PER_MEMBER: usize = 4;
@@ -72,7 +76,9 @@ impl Showing {
         let statuses = facts.others.all().chain([facts.own.status()]);
         let histories: usize = statuses.map(|status| status.resources.len()).sum();
         let more_members = facts.state.members.len().saturating_sub(FEW_MEMBERS);
-        let wait_ms = histories / HISTORIES_PER_MS + more_members * MS_PER_MEMBER;
+        let least_ms = histories / HISTORIES_PER_MS;
+        let wait_ms =
+            least_ms.max(UNNOTICED_MS.min(THRIFT * least_ms)) + more_members * MS_PER_MEMBER;
         (self.is_stale, self.next_ms) = (false, facts.ms() + wait_ms as u64);
         out.push(Command::Changed {
             configuration: false,

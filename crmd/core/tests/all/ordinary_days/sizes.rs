@@ -37,7 +37,7 @@ fn many_changes_make_few_documents_and_the_last_has_them_all() {
     let mut stage = large();
     stage.documents.clear();
     (1..=100).for_each(|sequence| tell_change(&mut stage, sequence));
-    stage.pass(50);
+    stage.pass(100);
     assert!(stage.documents.len() <= 3, "{}", stage.documents.len());
     let load = stage.documents.last().unwrap().find_id("status-2-load");
     assert_eq!(load.unwrap().attr("value"), Some("100"));
@@ -52,7 +52,7 @@ fn entries_of_the_log_are_shown_together() {
     }
     assert!(stage.documents.len() <= 1, "{}", stage.documents.len());
     stage.documents.clear();
-    stage.pass(50);
+    stage.pass(100);
     assert_eq!(stage.documents.len(), 1);
 }
 

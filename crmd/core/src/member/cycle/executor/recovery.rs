@@ -170,19 +170,18 @@ impl Executor {
         self.arrivals.settled_by().cloned().chain(probes).collect()
     }
 
-    /// Whether the histories cover everything that may run here. Called for every input, but recalculated only after a
-    /// change, because there may be thousands of resources.
+    /// Whether the histories cover everything that may run here. It is asked for every input, and there may be thousands of
+    /// resources. So once they do, only what has been started since is looked at, until a history is removed.
     pub(crate) fn has_seen_all(&mut self, own: &Own) -> bool {
-        let now = (
-            self.started.changes(),
-            own.status().resources.name_changes(),
-        );
+        let histories = &own.status().resources;
+        let written = self.started.take_written();
         if !self.arrivals.is_empty() {
             self.all_seen = None;
             return self.unseen(own).is_empty();
         }
-        if self.all_seen != Some(now) {
-            self.all_seen = self.unseen(own).is_empty().then_some(now);
+        let is_seen = |name: &String| histories.contains_key(name) || self.started.is_stopped(name);
+        if self.all_seen != Some(histories.removals()) || !written.iter().all(is_seen) {
+            self.all_seen = self.unseen(own).is_empty().then(|| histories.removals());
         }
         self.all_seen.is_some()
     }

@@ -23,8 +23,8 @@ pub(super) struct Started {
     /// configured, it is assumed to run with that configuration. That is how a change made by hand takes effect without
     /// a restart.
     by_hand: BTreeSet<String>,
-    /// Number of changes of `with`.
-    changes: u64,
+    /// The resources whose entry in `with` has been written since the last look.
+    written: Vec<String>,
 }
 
 const RUNS: &str = "start";
@@ -111,9 +111,9 @@ impl Started {
         self.with.values().filter(|with| with.operation != SOUGHT)
     }
 
-    /// A number that changes whenever `all` does.
-    pub(super) fn changes(&self) -> u64 {
-        self.changes
+    /// Returns the resources that may have been added to `all` since the last call.
+    pub(super) fn take_written(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.written)
     }
 
     /// The parameters it was started with, even if it has been stopped since.
@@ -167,7 +167,7 @@ impl Started {
             return;
         }
         self.with.insert(action.resource.clone(), with.clone());
-        self.changes += 1;
+        self.written.push(action.resource.clone());
         out.push(Command::Journal(JournalRecord::Started {
             resource: action.resource.clone(),
             with: Some(with),
@@ -188,7 +188,6 @@ impl Started {
     pub(super) fn remove(&mut self, resource: &str, out: &mut Vec<Command>) {
         self.by_hand.remove(resource);
         if self.with.remove(resource).is_some() {
-            self.changes += 1;
             out.push(Command::Journal(JournalRecord::Started {
                 resource: resource.to_owned(),
                 with: None,

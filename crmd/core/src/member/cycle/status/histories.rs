@@ -18,8 +18,8 @@ pub(crate) struct Histories {
     running: BTreeSet<String>,
     /// The resources with an operation in progress.
     pending: BTreeSet<String>,
-    /// How often a resource was added or removed.
-    name_changes: u64,
+    /// How often a history was removed.
+    removals: u64,
     /// All documents share this until a history changes.
     element: OnceLock<Element>,
 }
@@ -45,14 +45,14 @@ impl Histories {
                 false => index.remove(&name),
             };
         }
-        self.name_changes += u64::from(self.all.insert(name, history).is_none());
+        self.all.insert(name, history);
         self.element.take();
     }
 
     pub(crate) fn remove(&mut self, name: &str) {
         self.running.remove(name);
         self.pending.remove(name);
-        self.name_changes += u64::from(self.all.remove(name).is_some());
+        self.removals += u64::from(self.all.remove(name).is_some());
         self.element.take();
     }
 
@@ -68,15 +68,19 @@ impl Histories {
             .filter_map(|name| self.all.get_key_value(name))
     }
 
-    /// A number that changes whenever a resource is added or removed.
-    pub(crate) fn name_changes(&self) -> u64 {
-        self.name_changes
+    /// A number that changes whenever a history is removed.
+    pub(crate) fn removals(&self) -> u64 {
+        self.removals
     }
 
     /// Returns them as `<lrm_resources>`.
     pub(crate) fn element(&self) -> Element {
-        let all = self.all.values().cloned();
-        let make = || all.fold(Element::new("lrm_resources"), Element::with_child);
+        let make = || {
+            let mut element = Element::new("lrm_resources");
+            let all = self.all.values().map(|history| history.clone().into());
+            element.nodes_mut().extend(all);
+            element
+        };
         self.element.get_or_init(make).clone()
     }
 }
@@ -108,17 +112,13 @@ mod tests {
         let mut histories = Histories::default();
         let derived = |all: &Histories| {
             assert!(all.element().children().eq(all.values()));
-            (
-                all.running().count(),
-                all.pending().count(),
-                all.name_changes(),
-            )
+            (all.running().count(), all.pending().count(), all.removals())
         };
         for (operation, status, expected) in [
-            ("start", 0, (1, 0, 1)),
-            ("stop", -1, (1, 1, 1)),
-            ("stop", 0, (0, 0, 1)),
-            ("start", -1, (1, 1, 1)),
+            ("start", 0, (1, 0, 0)),
+            ("stop", -1, (1, 1, 0)),
+            ("stop", 0, (0, 0, 0)),
+            ("start", -1, (1, 1, 0)),
         ] {
             let rc = if status == 0 { 0 } else { 193 };
             let xml = format!(
@@ -129,6 +129,6 @@ mod tests {
             assert_eq!(derived(&histories), expected, "{operation} {status}");
         }
         histories.remove("r");
-        assert_eq!(derived(&histories), (0, 0, 2));
+        assert_eq!(derived(&histories), (0, 0, 1));
     }
 }
