@@ -45,9 +45,39 @@ fn compare(old: &Element, new: &Element, path: &str, style: Style, found: &mut F
     push_step(&mut own_path, new);
     let counters_count = style.versions || !path.is_empty();
     attributes(old, new, &own_path, style, counters_count, found);
+    if let Some(edited) = edited_in_place(old, new) {
+        for (old, new) in edited {
+            compare(old, new, &own_path, style, found);
+        }
+        return;
+    }
     let pairs = Pairs::new(old, new);
     let mut inner = delete(old, new, &pairs, &own_path, style, found);
     create(new, &pairs, &own_path, &mut inner, found);
+}
+
+/// Returns the children that may differ, if each is still in its place and a path can identify it. Thousands of histories of which
+/// a few have changed then need not be paired by their ids.
+fn edited_in_place<'e>(
+    old: &'e Element,
+    new: &'e Element,
+) -> Option<Vec<(&'e Element, &'e Element)>> {
+    if old.nodes().len() != new.nodes().len() {
+        return None;
+    }
+    let mut edited = Vec::new();
+    for pair in old.nodes().iter().zip(new.nodes()) {
+        match pair {
+            (Node::Element(a), Node::Element(b)) if a.ptr_eq(b) => {}
+            (Node::Element(a), Node::Element(b)) if is_same_place(a, b) => edited.push((a, b)),
+            (a, b) if a == b => {}
+            _ => return None,
+        }
+    }
+    let keys = BTreeSet::from_iter(edited.iter().map(|(_, it)| (it.id(), it.name())));
+    let namesakes = new.children();
+    let namesakes = namesakes.filter(|it| keys.contains(&(it.id(), it.name())));
+    (namesakes.count() == keys.len()).then_some(edited)
 }
 
 fn attributes(
