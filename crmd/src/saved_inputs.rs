@@ -4,10 +4,12 @@
 //! Compressing and writing happen in the background, one file at a time. An input is not saved if too many are waiting or
 //! if it would fill the disk. Nothing in crmd reads these files.
 
+mod packer;
+
 use crate::machine::Work;
-use bzip2::{Compression, write::BzEncoder};
 use cib::{Element, options::cluster};
 use crmd_core::command::{Progress, RunId, Series};
+use packer::Packer;
 use std::{
     collections::BTreeMap,
     fs::{self, DirBuilder, OpenOptions},
@@ -174,11 +176,16 @@ fn counted(last: &Path) -> u32 {
 }
 
 async fn write_all(work: Work, mut inputs: mpsc::Receiver<Input>) {
-    let mut last_error = String::new();
+    let (mut last_error, mut packer) = (String::new(), Packer::default());
     while let Some(input) = inputs.recv().await {
         let directory = input.file.with_file_name("");
-        let failed = match work.start(move || input.write()).await {
-            Ok(Ok(())) => String::new(),
+        let mut lent = std::mem::take(&mut packer);
+        let written = work.start(move || input.write(&mut lent).map(|()| lent));
+        let failed = match written.await {
+            Ok(Ok(back)) => {
+                packer = back;
+                String::new()
+            }
             Ok(Err(error)) => error.to_string(),
             Err(error) => error.to_string(),
         };
@@ -194,8 +201,8 @@ async fn write_all(work: Work, mut inputs: mpsc::Receiver<Input>) {
 
 impl Input {
     /// Writes the file completely or not at all. Only we may read it, because it holds every resource parameter.
-    fn write(self) -> io::Result<()> {
-        let written = self.write_new();
+    fn write(self, packer: &mut Packer) -> io::Result<()> {
+        let written = self.write_new(packer);
         if written.is_err() {
             // The log names this file for a different decision by now.
             let _ = fs::remove_file(&self.file);
@@ -203,7 +210,7 @@ impl Input {
         written
     }
 
-    fn write_new(&self) -> io::Result<()> {
+    fn write_new(&self, packer: &mut Packer) -> io::Result<()> {
         let directory = self.file.parent().unwrap_or(Path::new("/"));
         DirBuilder::new()
             .recursive(true)
@@ -211,15 +218,13 @@ impl Input {
             .create(directory)?;
         check_room(directory)?;
         let new = self.file.with_extension("new");
-        let file = OpenOptions::new()
+        let mut file = OpenOptions::new()
             .write(true)
             .create(true)
             .truncate(true)
             .mode(0o600)
             .open(&new)?;
-        let mut packed = BzEncoder::new(file, Compression::fast());
-        packed.write_all(self.document.to_xml().as_bytes())?;
-        packed.finish()?;
+        file.write_all(&packer.pack(&self.document.to_xml())?)?;
         fs::write(&self.last, format!("{}\n", self.next))?;
         fs::rename(&new, &self.file)
     }
