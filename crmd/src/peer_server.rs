@@ -52,6 +52,7 @@ use std::{
     net::SocketAddr,
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming, service::Routes};
@@ -267,6 +268,11 @@ struct PeerCalls {
 /// Maximum number of heartbeats per peer that Raft processes at a time; they take long on a stalled disk.
 const HEARTBEATS: usize = 4;
 
+/// Messages are passed on at once, but acknowledged together: after so many, or this long after the first. The sender needs
+/// an acknowledgement only to know what to repeat on another link, and each costs both ends as much as a message.
+const ACK_MESSAGES: usize = 256;
+const ACK_DELAY: Duration = Duration::from_millis(50);
+
 /// A message received on the stream of beats.
 enum Taken {
     Beat,
@@ -457,12 +463,15 @@ impl Peer for PeerCalls {
     ) -> Result<Response<Self::DeliverStream>, Status> {
         let caller = self.gate.any_caller(&request)?;
         let events = self.events.clone();
-        let acks = request.into_inner().scan(0, move |count, envelope| {
+        let taken = request.into_inner().map(move |envelope| {
             let envelope = caller.is_member().and(envelope);
-            let taken = envelope.and_then(|envelope| take(&events, &caller, &envelope));
-            *count += u64::from(taken.is_ok());
-            let ack = Ack { count: *count };
-            std::future::ready(Some(taken.map(|()| ack)))
+            envelope.and_then(|envelope| take(&events, &caller, &envelope))
+        });
+        let batches = tokio_stream::StreamExt::chunks_timeout(taken, ACK_MESSAGES, ACK_DELAY);
+        let acks = batches.scan(0, |count, batch| {
+            *count += batch.len() as u64;
+            let all_taken = Result::<(), Status>::from_iter(batch);
+            std::future::ready(Some(all_taken.map(|()| Ack { count: *count })))
         });
         Ok(Response::new(Box::pin(acks)))
     }
