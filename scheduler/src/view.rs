@@ -17,6 +17,7 @@ use cib::Element;
 
 use crate::{
     ledger::{actions::op_meta, params},
+    memory::Memory,
     model::{Cluster, Rsc, RscIx, Task, trace::Trace},
     read::{constraints, failures, retries},
     run::{self, Run, RunOptions, finish, read},
@@ -494,6 +495,16 @@ impl View {
     #[must_use]
     pub fn of_status(cib: &Element, now_s: i64) -> Self {
         Self::read(&run::read(cib, now_s))
+    }
+
+    /// As [`Self::of_status`], with the memory of [`crate::schedule_again`]: what has not changed since is not read again.
+    #[must_use]
+    pub fn of_status_again(cib: &Element, now_s: i64, memory: &mut Memory) -> Self {
+        let recall = Box::new(memory.recall(cib));
+        let mut cluster = run::read_for(cib, now_s, RunOptions::default(), Some(recall));
+        let view = Self::read(&cluster);
+        memory.keep(&mut cluster);
+        view
     }
 
     /// Reads the tables of a cluster, without constraints and histories.

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use changing::{Dice, at_position, count};
 use cib::Element;
-use scheduler::Memory;
+use scheduler::{Memory, view::View};
 
 /// The number of changes to a document per round.
 const STEPS: usize = 3;
@@ -132,7 +132,10 @@ fn difference(original: &Element, seed: u64) -> Option<usize> {
     let (mut document, mut now_s) = (original.clone(), NOW_S);
     for at in 0..STEPS {
         let again = scheduler::schedule_again(&document, now_s, &mut memory);
-        if again != scheduler::schedule(&document, now_s) {
+        if again != scheduler::schedule(&document, now_s)
+            || View::of_status_again(&document, now_s, &mut memory)
+                != View::of_status(&document, now_s)
+        {
             return Some(at);
         }
         let before = document.clone();
@@ -271,6 +274,11 @@ fn what_is_passed_over_is_as_if_it_were_read() {
             let again = scheduler::schedule_again(&document, now_s, &mut memory);
             let fresh = scheduler::schedule(&document, now_s);
             assert_eq!(again, fresh, "round {round} step {at}");
+            if round % 2 == 0 {
+                let view = View::of_status_again(&document, now_s, &mut memory);
+                let fresh = View::of_status(&document, now_s);
+                assert_eq!(view, fresh, "round {round} step {at}");
+            }
             if dice.below(3) > 0 {
                 step(&mut document, &mut now_s, &mut dice);
             }

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 /// Returns the document and the decision with which the cluster finishes what it decides for `cib`. The plan covers all of that.
 pub(crate) fn last_decision(
     cib: &Element,
-    decide: impl Fn(&Element) -> Decision,
+    mut decide: impl FnMut(&Element) -> Decision,
     now_s: i64,
 ) -> (Element, Decision) {
     let mut first = decide(cib);

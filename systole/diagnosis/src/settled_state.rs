@@ -3,7 +3,7 @@
 use crate::restarts;
 use cib::Element;
 use scheduler::{
-    Planned,
+    Memory, Planned,
     graph::{Action, ActionKind},
     view::View,
 };
@@ -64,9 +64,19 @@ pub(crate) fn course(
     can_fence: &impl Fn(&str) -> bool,
     limit: Limit,
 ) -> Option<(Element, Vec<Planned>)> {
+    course_again(cib, can_fence, limit, &mut Memory::default())
+}
+
+/// The same for one of several variants of a document. With a common `memory`, what they share is read once.
+pub(crate) fn course_again(
+    cib: &Element,
+    can_fence: &impl Fn(&str) -> bool,
+    limit: Limit,
+    memory: &mut Memory,
+) -> Option<(Element, Vec<Planned>)> {
     let (mut cib, mut changes) = (cib.clone(), Vec::new());
-    let decide = |cib: &Element| {
-        let mut decision = scheduler::schedule(cib, limit.now_s);
+    let mut decide = |cib: &Element| {
+        let mut decision = scheduler::schedule_again(cib, limit.now_s, memory);
         // Actions that depend on failing fencing wait for ever.
         let fails = |a: &Action| fences(a) && !can_fence(a.node.as_deref().unwrap_or_default());
         let synapses = &mut decision.graph.synapses;
@@ -77,7 +87,7 @@ pub(crate) fn course(
         if limit.is_over() {
             return None;
         }
-        let (basis, decision) = restarts::last_decision(&cib, decide, limit.now_s);
+        let (basis, decision) = restarts::last_decision(&cib, &mut decide, limit.now_s);
         let (graph, mut plan) = (decision.graph, decision.plan);
         // What is blocked is planned again in every round.
         plan.retain(|change| !change.blocked || !changes.contains(change));

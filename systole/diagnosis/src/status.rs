@@ -66,14 +66,19 @@ use network::{Cut, DownLink, Link};
 pub(crate) use problems::can_fence;
 pub use problems::{Problem, of_drill, problem, starts_nothing};
 use recorded::Recorded;
-use scheduler::view::{Kind, Node, NodeIndex, NodeKind, Resource, ResourceIndex, Role, View};
+use scheduler::{
+    Memory,
+    view::{Kind, Node, NodeIndex, NodeKind, Resource, ResourceIndex, Role, View},
+};
 use serde::Serialize;
 use services::Services;
 use std::{
+    borrow::Cow,
     collections::BTreeMap,
     ffi::OsString,
     net::IpAddr,
     process::ExitCode,
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
@@ -279,6 +284,8 @@ pub fn recovery_blocker(
 struct Asked {
     /// Access control lists hide a part of the document.
     is_limited: bool,
+    /// None of these answers has changed the view of the document.
+    is_view_as_read: bool,
     live: Option<NodeView>,
     links: Vec<Link>,
     /// Links that other nodes report as down.
@@ -517,12 +524,16 @@ impl Answer {
         let (begun, first) = (Instant::now(), live.clone());
         let links = Background::start(move || network::ask(&first));
         let (mut document, is_limited) = visible_document(&mut source, Some(&live))?;
-        let (mut now_s, copy) = (time::now_s(), document.clone());
-        let mut view = View::of(&document, now_s);
-        let until = Instant::now() + patience;
-        let recorded = Background::start(move || Recorded::read(&copy, is_limited, now_s));
+        let mut now_s = time::now_s();
+        let view = Arc::new(View::of(&document, now_s));
+        let (until, shared) = (Instant::now() + patience, view.clone());
+        let recorded = Background::start(move || Recorded::read(&shared, is_limited));
         let mut fencing = Fencing::of(&view);
-        fencing.ask_until(&view, &mut source, until);
+        let as_given = match is_limited {
+            true => source.document().ok(),
+            false => Some(document.clone()),
+        };
+        fencing.ask_until(&view, as_given, &mut source, until);
         let (links, recorded) = (links.wait(until), recorded.wait(until));
         let mut unknown = fencing.unknown.clone();
         unknown.extend(links.is_none().then(|| {
@@ -539,6 +550,7 @@ impl Answer {
         if !network::cuts(&live).is_empty() {
             thread::sleep(BOOTED.saturating_sub(begun.elapsed()));
         }
+        let mut view = Arc::unwrap_or_clone(view);
         if begun.elapsed() > OUTDATED {
             // Nodes may have been declared lost meanwhile.
             live = state(&mut source, Some(&live))?.unwrap_or(live);
@@ -546,9 +558,11 @@ impl Answer {
             view = View::of(&document, now_s);
         }
         network::note_states(&mut links, &live);
+        let nodes_as_read = view.nodes.clone();
         mark_offline(&mut view, &live, &links);
         let asked = Asked {
             is_limited,
+            is_view_as_read: view.nodes == nodes_as_read,
             down_links: network::reported_down_links(&mut source),
             rules: lost_voters::rules(&mut source),
             links,
@@ -579,6 +593,7 @@ impl Answer {
     fn of(cib: &Element, view: &View, asked: Asked, now_s: i64) -> Self {
         let Asked {
             is_limited,
+            is_view_as_read,
             live,
             links,
             down_links,
@@ -603,9 +618,15 @@ impl Answer {
             is_limited,
             ..Cluster::of(view, live, &links)
         };
-        let limit = Limit::new(now_s);
-        let at_rest = settled_state::of(cib, &|_| true, limit).filter(|_| !is_limited);
-        let settled = at_rest.as_ref().unwrap_or(view);
+        let (limit, memory) = (Limit::new(now_s), &mut Memory::default());
+        let at_rest = settled_state::course_again(cib, &|_| true, limit, memory);
+        let at_rest = at_rest.filter(|_| !is_limited).map(|(then, _)| {
+            match is_view_as_read && then.ptr_eq(cib) {
+                true => Cow::Borrowed(view),
+                false => Cow::Owned(View::of(&then, now_s)),
+            }
+        });
+        let settled = at_rest.as_deref().unwrap_or(view);
         fencing.settle(settled);
         let paused = &cluster.fencing_pauses;
         let silent = live.map_or_else(Vec::new, |live| devices::silent(live, &fencing));
@@ -671,8 +692,8 @@ impl Answer {
             .iter()
             .filter(|it| !it.is_of_failing_check(view));
         problems.extend(untold.map(FailedStart::problem));
-        problems.extend(at_rest.as_ref().and_then(services::unwatched));
-        let seen = at_rest.as_ref();
+        problems.extend(at_rest.as_deref().and_then(services::unwatched));
+        let seen = at_rest.as_deref();
         problems.extend(seen.and_then(|then| services::not_seen_yet(view, then, now_s)));
         problems.extend(problems::unmanaged(view));
         problems.extend(services.stopped);
@@ -686,7 +707,7 @@ impl Answer {
             &votes,
             &can_fence,
             &failed_starts,
-            limit,
+            (limit, memory),
         )
         .filter(|_| !is_limited);
         let is_paused = !paused.is_empty() || !fencing.resting.is_empty();

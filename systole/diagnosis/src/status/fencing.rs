@@ -23,7 +23,10 @@ use crmd_core::{
     v2::{FenceRecord, Request, Response},
     view::{FenceLoop, NodeView, PauseView, WIRING},
 };
-use scheduler::view::{Node, NodeIndex, NodeKind, ResourceIndex, View};
+use scheduler::{
+    Memory,
+    view::{Node, NodeIndex, NodeKind, ResourceIndex, View},
+};
 use serde::Serialize;
 use std::{
     collections::BTreeMap,
@@ -109,12 +112,18 @@ impl Fencing {
 
     /// Asks the daemons for the rest. What does not answer is left out: that is reported as another problem.
     pub(super) fn ask(&mut self, view: &View, source: &mut Source) {
-        self.ask_until(view, source, Instant::now() + background::PATIENTLY);
+        let cib = source.document().ok();
+        self.ask_until(view, cib, source, Instant::now() + background::PATIENTLY);
     }
 
-    /// The same, with a time by which the fencing daemon and the devices have to answer.
-    pub(super) fn ask_until(&mut self, view: &View, source: &mut Source, until: Instant) {
-        let cib = source.document().ok();
+    /// The same, with the source's document, and a time by which the fencing daemon and the devices have to answer.
+    pub(super) fn ask_until(
+        &mut self,
+        view: &View,
+        cib: Option<Element>,
+        source: &mut Source,
+        until: Instant,
+    ) {
         if let Some(cib) = &cib {
             self.resting = pauses::resting(cib, time::now_s());
             self.configured = Registry::read(cib).0.devices;
@@ -589,8 +598,8 @@ pub fn loss_costs(source: &mut Source, node: &str) -> Result<Vec<loss::LossCost>
         true => Vec::new(),
         false => failed_starts::forgotten(failed_starts::read(source.live()?), &view),
     };
-    let limit = Limit::new(time::now_s());
-    let loss = loss::find(&cib, &view, true, &votes, &can_fence, &failed, limit);
+    let means = (Limit::new(time::now_s()), &mut Memory::default());
+    let loss = loss::find(&cib, &view, true, &votes, &can_fence, &failed, means);
     Ok(loss.map_or_else(Vec::new, |loss| loss.costs(node)))
 }
 

@@ -11,7 +11,10 @@ use crate::{
 };
 use cib::{Element, marks};
 use crmd_core::what_if;
-use scheduler::view::{Node, NodeKind, Resource, Role, View};
+use scheduler::{
+    Memory,
+    view::{Node, NodeKind, Resource, Role, View},
+};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -84,7 +87,7 @@ pub(super) fn find(
     votes: &Votes,
     can_fence: &impl Fn(&str) -> bool,
     failed: &[FailedStart],
-    limit: Limit,
+    (limit, memory): (Limit, &mut Memory),
 ) -> Option<Loss> {
     if view.resources.is_empty() || !quorum || view.summary.options.stop_all {
         return None;
@@ -135,13 +138,14 @@ pub(super) fn find(
             continue;
         }
         let lost = what_if::lost(&cib, &node.name, limit.now_s());
-        let Some(after) = settled_state::of(&lost, can_fence, limit) else {
+        let Some((after, _)) = settled_state::course_again(&lost, can_fence, limit, memory) else {
             break;
         };
         loss.asked.push(node.name.clone());
         let can_be_fenced =
             node.kind == NodeKind::Guest || can_fence(&node.name) || !view.summary.options.fencing;
-        let victims = Victims::of(&node.name, can_be_fenced, &needed, &running(&after));
+        let after = running_in(&after, limit.now_s(), memory);
+        let victims = Victims::of(&node.name, can_be_fenced, &needed, &after);
         loss.victims.extend(victims);
     }
     Some(loss)
@@ -158,6 +162,15 @@ fn running(view: &View) -> BTreeMap<String, Role> {
         Some((view.resources.get(at)?.name.clone(), role))
     });
     all.collect()
+}
+
+/// The same for a document. The list of all operations takes long to make, and matters only for what the cluster leaves alone.
+fn running_in(cib: &Element, now_s: i64, memory: &mut Memory) -> BTreeMap<String, Role> {
+    let view = View::of_status_again(cib, now_s, memory);
+    match view.resources.iter().any(in_service::is_left_alone) {
+        true => running(&View::of(cib, now_s)),
+        false => running(&view),
+    }
 }
 
 /// Configured resources that are not running, for whatever reason.

@@ -2,7 +2,6 @@
 
 use super::{FailedStart, Problem, boot, failed_starts, problems::problem};
 use crate::{drill::record, history, triggers};
-use cib::Element;
 use client::daemon::Daemon;
 use crmd_core::record::Record;
 use scheduler::view::View;
@@ -19,13 +18,12 @@ pub(super) struct Recorded {
 
 impl Recorded {
     /// Returns nothing if the daemon has ended meanwhile.
-    pub(super) fn read(document: &Element, is_limited: bool, now_s: i64) -> Self {
+    pub(super) fn read(view: &View, is_limited: bool) -> Self {
         let Ok(mut daemon) = Daemon::connect() else {
             return Self::default();
         };
-        let view = View::of(document, now_s);
         let next = "mend the cause, and repeat the drill; to see what happened: systole history";
-        let drills = record::Results::of_latest(&mut daemon, &view);
+        let drills = record::Results::of_latest(&mut daemon, view);
         let mut notes = Vec::from_iter(drills.failures().map(|what| problem(what, next)));
         let key = Files::of(&daemon.config().paths).and_then(|files| files.exposed_key());
         notes.extend(key.map(|(what, next)| {
@@ -36,7 +34,7 @@ impl Recorded {
         }));
         let node = &daemon.config().node.name;
         notes.extend(boot::note(node));
-        let triggers = triggers::find(&client::agents::runner(), &view);
+        let triggers = triggers::find(&client::agents::runner(), view);
         notes.extend(triggers.into_iter().map(|it| {
             problem(
                 format!("On {node}, {}.", it.what),
@@ -44,7 +42,7 @@ impl Recorded {
             )
         }));
         Self {
-            revisions: history::before_failures(&mut daemon, &view),
+            revisions: history::before_failures(&mut daemon, view),
             failed_starts: match is_limited {
                 true => Vec::new(),
                 false => failed_starts::read(&mut daemon),

@@ -65,10 +65,15 @@ pub(crate) fn has_failed(view: &View, part: &Resource) -> bool {
     part.failed || nodes.any(|node| was_left_failed(view, part, *node))
 }
 
+/// Whether the cluster neither starts nor stops a resource.
+pub(crate) fn is_left_alone(part: &Resource) -> bool {
+    !part.managed || part.maintenance
+}
+
 /// Whether an unmanaged instance was last found not running. The cluster does not recover it, and once its failure has expired,
 /// only its last monitor shows it.
 fn was_left_failed(view: &View, part: &Resource, node: NodeIndex) -> bool {
-    if part.managed && !part.maintenance || part.failure_ignored {
+    if !is_left_alone(part) || part.failure_ignored {
         return false;
     }
     let last = last_operation(view, part, node);
