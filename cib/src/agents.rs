@@ -116,23 +116,25 @@ impl<'a> Agent<'a> {
 
     /// Returns all that it does.
     pub fn capabilities(self) -> impl Iterator<Item = Capability> {
-        let is_own = move |kind: &str| match kind.strip_suffix('*') {
-            Some(start) => self.kind.starts_with(start),
-            None => kind == self.kind,
-        };
-        let fits = move |provider: &str, kinds: &str| {
-            self.provider
-                .is_some_and(|own| [ANY, own].contains(&provider))
-                && kinds.split(' ').any(is_own)
-        };
-        let rows = TABLE.iter().filter(move |row| fits(row.0, row.1));
+        let rows = TABLE.iter().filter(move |row| self.fits(row.0, row.1));
         rows.flat_map(|row| row.2).copied()
     }
 
     /// Returns whether it does this.
     #[must_use]
     pub fn has(self, capability: Capability) -> bool {
-        self.capabilities().any(|own| own == capability)
+        let mut rows = TABLE.iter().filter(|row| row.2.contains(&capability));
+        rows.any(|row| self.fits(row.0, row.1))
+    }
+
+    fn fits(self, provider: &str, kinds: &str) -> bool {
+        let is_own = |kind: &str| match kind.strip_suffix('*') {
+            Some(start) => self.kind.starts_with(start),
+            None => kind == self.kind,
+        };
+        self.provider
+            .is_some_and(|own| [ANY, own].contains(&provider))
+            && kinds.split_ascii_whitespace().any(is_own)
     }
 
     /// Returns the command with which its copies are observed, if the daemon has to do that.

@@ -13,19 +13,19 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-/// What one scheduler run keeps for the next; clones share it.
+/// What one scheduler run keeps for the next; clones share it. Documents with and without a quorum have a memory each, because
+/// a coordinator's decisions and its forecasts for a loss of the quorum would keep replacing each other's.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Remembered(Arc<Mutex<Memory>>);
+pub(crate) struct Remembered(Arc<Mutex<[Memory; 2]>>);
 
 impl Remembered {
-    /// Takes the memory out, so that a run that does not finish leaves nothing behind.
-    fn take(&self) -> Memory {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        std::mem::take(&mut kept)
-    }
-
-    fn put(&self, memory: Memory) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = memory;
+    /// Exchanges the memory for such a document. A run takes it out, so that one that does not finish leaves nothing behind.
+    fn replace(&self, cib: &Element, memory: Memory) -> Memory {
+        let [with_quorum, without] = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match cib.attr("have-quorum") {
+            Some("1") => std::mem::replace(with_quorum, memory),
+            _ => std::mem::replace(without, memory),
+        }
     }
 }
 
@@ -33,9 +33,9 @@ impl Remembered {
 /// scheduler panics, it runs once more without the memory of earlier runs, in case that is the cause.
 fn decide(cib: &Element, now_s: i64, remembered: &Remembered) -> (Decision, Causes) {
     let again = || {
-        let mut memory = remembered.take();
+        let mut memory = remembered.replace(cib, Memory::default());
         let decision = scheduler::schedule_with_causes(cib, now_s, &mut memory);
-        remembered.put(memory);
+        remembered.replace(cib, memory);
         decision
     };
     let anew = || scheduler::schedule_with_causes(cib, now_s, &mut Memory::default());

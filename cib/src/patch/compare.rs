@@ -318,15 +318,20 @@ fn places(parent: &Element) -> BTreeMap<Key<'_>, Vec<usize>> {
 /// Whether paths can describe the changes from one element to the other: both have the same name and id, and paths can identify
 /// all their children.
 fn is_same_place(old: &Element, new: &Element) -> bool {
-    let named = |e: &Element| e.children().all(|c| is_addressable(c.id()));
+    let is_named = |node: &Node| node.as_element().is_none_or(|it| is_addressable(it.id()));
+    let is_shared = |at: usize, node: &Node| {
+        let pair = node.as_element().zip(element_at(old, at));
+        pair.is_some_and(|(a, b)| a.ptr_eq(b))
+    };
+    let mut others = new.nodes().iter().enumerate();
     old.name() == new.name()
         && old.id() == new.id()
         && is_addressable(new.id())
-        && named(old)
-        && named(new)
+        && old.nodes().iter().all(is_named)
+        && others.all(|(at, node)| is_shared(at, node) || is_named(node))
 }
 
 /// An XPath literal cannot contain both kinds of quotes.
 fn is_addressable(id: Option<&str>) -> bool {
-    id.is_none_or(|id| !(id.contains('\'') && id.contains('"')))
+    id.is_none_or(|id| !(id.bytes().any(|it| it == b'\'') && id.contains('"')))
 }

@@ -1,4 +1,4 @@
-//! Keeps a daemon running when its host is out of memory.
+//! How a process gets its memory. Above all, it keeps a daemon running when its host is out of memory.
 //!
 //! The programs that it starts must never inherit that protection: a service that leaks has to be the one that is killed.
 
@@ -52,6 +52,17 @@ pub fn unprotected<T>(start: impl FnOnce() -> T) -> T {
         }
     }
     started
+}
+
+/// Lets all threads allocate from one heap. That suits a short program that does its work in a second thread, whose own heap
+/// would grow by one system call for each page.
+pub fn share_one_heap() {
+    // SAFETY: takes no pointer, and only affects where later allocations are made.
+    #[cfg(target_env = "gnu")]
+    #[allow(unsafe_code)]
+    unsafe {
+        libc::mallopt(libc::M_ARENA_MAX, 1);
+    }
 }
 
 fn protection() -> MutexGuard<'static, Option<Protection>> {

@@ -16,12 +16,8 @@ pub fn of_parameters<'p>(params: impl IntoIterator<Item = (&'p str, &'p str)>) -
         text.push('"');
     }
     text.push_str("/>\n");
-    let mut out = String::with_capacity(32);
-    for byte in Md5::digest(text.as_bytes()) {
-        use std::fmt::Write as _;
-        let _ = write!(out, "{byte:02x}");
-    }
-    out
+    let sum = u128::from_be_bytes(Md5::digest(text.as_bytes()).into());
+    format!("{sum:032x}")
 }
 
 fn escape(value: &str, out: &mut String) {

@@ -34,7 +34,7 @@ pub use crate::settled_state::{settled, settled_document};
 use crate::{
     drill::{claim::Claim, record},
     history,
-    settled_state::{self, Limit},
+    settled_state::{self, Detail, Limit},
     view::in_service::is_disabled,
     view::{
         Lookup,
@@ -132,7 +132,10 @@ impl Tool for Arguments {
                 let asked = Asked::of_view(past.view);
                 Answer::at(&past.document, asked, past.at_s).0
             }
-            None => background::while_crmd_answers(|| Answer::now(background::BRIEFLY))?,
+            None => {
+                process::memory::share_one_heap();
+                background::while_crmd_answers(|| Answer::now(background::BRIEFLY))?
+            }
         };
         if self.json {
             output.json(&answer)?;
@@ -619,7 +622,7 @@ impl Answer {
             ..Cluster::of(view, live, &links)
         };
         let (limit, memory) = (Limit::new(now_s), &mut Memory::default());
-        let at_rest = settled_state::course_again(cib, &|_| true, limit, memory);
+        let at_rest = settled_state::course_again(cib, &|_| true, Detail::All, limit, memory);
         let at_rest = at_rest.filter(|_| !is_limited).map(|(then, _)| {
             match is_view_as_read && then.ptr_eq(cib) {
                 true => Cow::Borrowed(view),

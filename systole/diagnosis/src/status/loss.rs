@@ -4,7 +4,7 @@ use crate::{
     status::{
         failed_starts::{self, FailedStart},
         problems::{Problem, is_device, problem},
-        settled_state::{self, Limit},
+        settled_state::{self, Detail, Limit},
         votes::Votes,
     },
     view::in_service,
@@ -138,7 +138,9 @@ pub(super) fn find(
             continue;
         }
         let lost = what_if::lost(&cib, &node.name, limit.now_s());
-        let Some((after, _)) = settled_state::course_again(&lost, can_fence, limit, memory) else {
+        let Some((after, _)) =
+            settled_state::course_again(&lost, can_fence, Detail::Roles, limit, memory)
+        else {
             break;
         };
         loss.asked.push(node.name.clone());

@@ -132,11 +132,15 @@ pub(crate) fn before_the_end_of_what_is_under_way(mut document: Element) -> Elem
     let states = document.child_mut("status").into_iter();
     let states = states.flat_map(Element::children_mut);
     let lrm = states.filter_map(|s| s.child_mut("lrm")?.child_mut("lrm_resources"));
-    // An edit would copy a node's list, and the scheduler would have to sort it anew.
-    let busy = lrm.filter(|all| all.children().any(history::is_pending));
-    for resource in busy.flat_map(Element::children_mut) {
-        if let Some(before) = history::before_its_end(resource) {
-            *resource = before;
+    for all in lrm {
+        // Only a list with such a history is edited: that copies it, and the scheduler has to sort a copy anew.
+        let histories = all.nodes().iter().enumerate();
+        let earlier =
+            histories.filter_map(|(at, it)| Some((at, history::before_its_end(it.as_element()?)?)));
+        for (at, before) in Vec::from_iter(earlier) {
+            if let Some(place) = all.nodes_mut().get_mut(at) {
+                *place = before.into();
+            }
         }
     }
     document
