@@ -3,7 +3,10 @@
 use super::{plan::GUEST_NODE, service::Service, setup::MACHINE};
 use crate::beside::{
     data::writes::Acknowledged,
-    storms::{measure::Event, plan::Node},
+    storms::{
+        measure::{Change, Event},
+        plan::Node,
+    },
 };
 use std::{collections::BTreeSet, ops::Range};
 
@@ -121,6 +124,26 @@ pub(super) struct Order {
 pub(super) struct Answer {
     pub(super) code: i32,
     pub(super) text: String,
+}
+
+impl Record {
+    /// A service that has been moved to the guest is moved there again when the guest has booted. That is recorded like the first
+    /// move, but only if the service had gone elsewhere: one that has waited for the boot has no excuse.
+    pub(super) fn note_return(&mut self, service: Service, lost_ms: u64, events: &[Event]) {
+        let is_boot = |it: &&Event| {
+            it.node == GUEST_NODE && it.change == Change::Booted && it.at_ms > lost_ms
+        };
+        let Some(booted_ms) = events.iter().find(is_boot).map(|it| it.at_ms) else {
+            return;
+        };
+        let before = self.looks.iter().rfind(|look| look.at_ms < booted_ms);
+        if before.is_some_and(|look| look.serving(service).any(|it| it.node != GUEST_NODE)) {
+            self.disturbances.push(Disturbance {
+                target: Target::Service(service),
+                during_ms: booted_ms..booted_ms,
+            });
+        }
+    }
 }
 
 impl Look {

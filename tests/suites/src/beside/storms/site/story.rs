@@ -4,7 +4,7 @@ use super::{
     Stage,
     advice::{QUESTIONS, REMEDIES},
     checks::spare::promises,
-    plan::GUEST_NODE,
+    plan::{Chore, GUEST_NODE},
     record::{Disturbance, Loss, Target},
     repeating,
 };
@@ -123,6 +123,10 @@ impl Stage<'_> {
                 false => self.unrest(),
             },
         )?;
+        if let Chore::Move(service, GUEST_NODE) = self.site.chore {
+            let events = self.cluster.events();
+            self.record().note_return(service, lost_ms, &events);
+        }
         self.record().loss = Some(Loss {
             spare,
             node,

@@ -261,6 +261,23 @@ mod tests {
     }
 
     #[test]
+    fn a_moved_service_may_return_to_its_guest_but_not_wait_for_it() {
+        let fails = |meanwhile: &[(&str, Node, u32)]| {
+            let mut record = record(&[], 91..100);
+            record.looks = vec![look(50, meanwhile)];
+            let boot = Event {
+                at_ms: 90_000,
+                node: "guest2",
+                change: Change::Booted,
+            };
+            record.note_return(WEB, 10_000, &[boot]);
+            !needless_outages(&record).is_empty()
+        };
+        assert!(!fails(&[("web-server", "beta", 8)]));
+        assert!(fails(&[]));
+    }
+
+    #[test]
     fn a_restart_counts_even_if_the_client_hardly_notices() {
         let mut record = record(&[Target::Service(SLOW)], 0..0);
         record.looks.push(look(11, &[("web-server", "guest2", 8)]));
