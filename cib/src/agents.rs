@@ -47,6 +47,14 @@ pub enum Capability {
     RestoresAddress,
     /// As a primary, it sets attributes of other nodes, or cluster options. A remote node may not do that.
     SpeaksForOthers,
+    /// If this parameter is true, it tells the clients of its address when their connections have ended.
+    ResetsConnections(&'static str),
+    /// Its clients ride out a move of the address only if nothing resets or refuses their connections.
+    NeedsQuietMoves,
+    /// It notes the process of its server, so that the daemon can see that end.
+    NamesItsProcess,
+    /// Once demoted, its server has passed on all writes and takes no more. Its stop may still take long.
+    HandsOverInDemotion,
 }
 
 /// Stands for every provider, because people copy agents into a folder of their own.
@@ -60,6 +68,8 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     (ANY, "IPv6addr", &[HasAddress("ipv6addr"), IsOnlyAddress, UsesLink]),
     (ANY, "vip", &[HasAddress("ip"), IsOnlyAddress, UsesLink, TakesAddressHints]),
     (ANY, "vip", &[HasMoreAddresses("more_addresses"), RestoresAddress]),
+    ("systole", "vip", &[ResetsConnections("reset_connections")]),
+    (ANY, "ipvs ldirectord nfsserver nfsnotify exportfs ganesha* portblock", &[NeedsQuietMoves]),
     (ANY, "hetzner-failover-ip", &[RoutesAddress("ip"), IsOnlyAddress]),
     (ANY, "IPsrcaddr aws-vpc-move-ip", &[IsOnlyAddress]),
     (ANY, "ethmonitor ping", &[UsesLink]),
@@ -69,6 +79,7 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     // Databases and storage.
     ("systole", "postgresql", &[WaitsForStandbys, SetsOldDataAside, ChangesServerSettings]),
     ("systole", "postgresql redis", &[WaitsWhenSilent, NeedsPromotionScore, ReportsCopies]),
+    ("systole", "redis", &[NamesItsProcess, HandsOverInDemotion]),
     ("heartbeat", "redis", &[NeedsPromotionScore]),
     (ANY, "redis", &[IsObservedWith("redis-cli info replication"), ScoresAnyCopy]),
     (ANY, "SAPHana*", &[NotesUnder(&crate::notes::OF_HANA)]),

@@ -7,6 +7,7 @@ mod units;
 mod verify;
 
 use crate::{
+    connection_lists::HeldAddresses,
     events::{Event, Events},
     fence_devices::{self, FenceDevices},
     journal::{ExecGroup, Journal, Unfinished},
@@ -44,6 +45,7 @@ pub(crate) struct Agents {
     declared: ReportedAgents,
     observers: copies::Observers,
     units: units::UnitWatcher,
+    held: HeldAddresses,
     life: Arc<str>,
     simulated: Option<Arc<dyn SimulatedAgents>>,
     running: Arc<Mutex<BTreeMap<ExecId, Handle>>>,
@@ -79,6 +81,7 @@ impl Agents {
             runner,
             devices,
             units: units::UnitWatcher::start(events.clone()),
+            held: HeldAddresses::default(),
             events,
             declared: ReportedAgents::default(),
             observers: copies::Observers::default(),
@@ -86,6 +89,11 @@ impl Agents {
             simulated,
             running: Arc::default(),
         }
+    }
+
+    /// The addresses that have been started here, as far as their connections are to be listed.
+    pub(crate) fn held_addresses(&self) -> HeldAddresses {
+        self.held.clone()
     }
 
     /// Runs an action whose beginning is journalled as `record`. Its process group is recorded in the journal as soon as it exists.
@@ -151,6 +159,7 @@ impl Agents {
         let (mut outcome, ()) = futures::join!(runs, declares);
         hide_secrets(&ordered, &mut outcome);
         self.observers.after(&self.runner, &action, outcome.rc);
+        self.held.after(&action, outcome.rc);
         let lines = complaint(&outcome);
         log_complaint(&ordered, &outcome, &lines);
         if !lines.is_empty() {

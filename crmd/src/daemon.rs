@@ -6,6 +6,7 @@ use crate::{
     audit_trail::AuditTrail,
     calls::Calls,
     cib_file::CibFile,
+    connection_lists::ListSender,
     corosync_conf,
     driver::{Driver, Effects},
     events::{Ending, Event, EventQueue, Events, Snapshot},
@@ -414,6 +415,14 @@ impl Start<'_> {
             remembered: crate::schedule::Remembered::default(),
             events: self.events.clone(),
         };
+        let lists = ListSender {
+            own: self.config.node.name.as_str().into(),
+            held: effects.agents.held_addresses(),
+            store: connections::Store::below(&self.config.paths.agents_state_dir()),
+            links: links.clone(),
+            client: client.clone(),
+        };
+        servers.push(process::spawn(lists.run()));
         let driver = process::spawn(Driver::new(node, effects).run(queue));
         let raft = self
             .raft(

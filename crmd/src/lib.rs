@@ -12,6 +12,7 @@ mod carried;
 mod carriers;
 mod cib_file;
 mod compat;
+mod connection_lists;
 mod corosync_conf;
 pub mod daemon;
 mod driver;

@@ -30,6 +30,9 @@ pub(crate) async fn serve(host: &Host, caller: &Named, call: ToMember) -> Result
         host.sides.hear(caller, report);
         return Ok(Answer::side(host.sides.report()));
     }
+    if let ToMember::KeepConnections { address, list, .. } = call {
+        return crate::connection_lists::keep(host, caller, address, list).await;
+    }
     members.admit_full(caller)?;
     members.listed(caller)?;
     let done = match call {

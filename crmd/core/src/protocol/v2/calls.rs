@@ -4,7 +4,7 @@
 
 use crate::{command::FenceOrder, sides::Report};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, net::IpAddr};
 
 /// A call to the crmd of a node, over mutual TLS.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +30,14 @@ pub enum ToMember {
     MakeToken {
         /// SHA-256 of the secret, hexadecimal.
         digest: String,
+    },
+    /// Replaces the list of the connections to an address that the caller has. Any member or remote node may call.
+    #[non_exhaustive]
+    KeepConnections {
+        /// The address.
+        address: IpAddr,
+        /// The list, as the address's agent reads it.
+        list: String,
     },
 }
 

@@ -95,6 +95,7 @@ constructors! {
     exchange_sides => ExchangeSides { report: Report }
     invite => Invite { address: String, token: String }
     make_token => MakeToken { digest: String }
+    keep_connections => KeepConnections { address: std::net::IpAddr, list: String }
 }
 
 constructors! {
