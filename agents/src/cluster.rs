@@ -112,9 +112,24 @@ impl Cluster {
     /// The addresses that `systole service add` has given the service. A file has none that are up.
     pub(crate) fn service_addresses(&mut self) -> Option<Vec<IpAddr>> {
         let (mark, service) = (scheduler::SERVICE, self.service());
-        let parts = format!(
-            "/cib/configuration/resources/*[meta_attributes/nvpair[@name='{mark}'][@value='{service}']] | /cib/configuration/nodes"
-        );
+        self.addresses_of(&format!(
+            "meta_attributes/nvpair[@name='{mark}'][@value='{service}']"
+        ))
+    }
+
+    /// The addresses that follow the primary.
+    pub(crate) fn writers_addresses(&mut self) -> Option<Vec<IpAddr>> {
+        let role = "@with-rsc-role='Promoted' or @with-rsc-role='Master'";
+        self.addresses_of(&format!(
+            "@id=/cib/configuration/constraints/rsc_colocation[@with-rsc='{}'][{role}][not(starts-with(@score,'-'))]/@rsc",
+            self.service()
+        ))
+    }
+
+    /// The addresses in the outermost resources that meet a condition of XPath.
+    fn addresses_of(&mut self, condition: &str) -> Option<Vec<IpAddr>> {
+        let parts =
+            format!("/cib/configuration/resources/*[{condition}] | /cib/configuration/nodes");
         let found = self.source.live().ok()?.query(&parts).ok()?;
         let claims = cib::addresses::claimed(&found);
         Some(

@@ -7,6 +7,7 @@ use nix::{
 };
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::{
+    net::IpAddr,
     os::fd::{AsRawFd as _, OwnedFd},
     time::Duration,
 };
@@ -19,6 +20,13 @@ pub(crate) fn works(name: &str) -> Result<(), String> {
         Some(_) => Err("it is down or has no carrier".to_owned()),
         None => Err("it does not exist".to_owned()),
     }
+}
+
+/// Whether any interface has this address.
+pub(crate) fn has(address: IpAddr) -> bool {
+    let all = ifaddrs::getifaddrs().into_iter().flatten();
+    all.filter_map(|it| crate::listening::ip(it.address?))
+        .any(|it| it == address)
 }
 
 /// The kernel's messages about interfaces.

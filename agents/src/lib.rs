@@ -9,6 +9,7 @@ extern crate anstream;
 mod announce;
 mod call;
 pub mod check;
+mod clients;
 mod cluster;
 pub mod data;
 pub mod hang;
@@ -41,6 +42,9 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         ["check", action] => check::run(action, &call),
         ["notify", action] => notify::run(action, &call),
         ["announce", count, pause_ms, places @ ..] => announce::run(count, pause_ms, places)
+            .map(|()| OcfCode::Success)
+            .map_err(Failure::from),
+        ["clients", words @ ..] => clients::run(words, &call)
             .map(|()| OcfCode::Success)
             .map_err(Failure::from),
         ["redis", action] => redis::run(action, &call),

@@ -68,7 +68,7 @@ impl Addresses {
     }
 }
 
-fn ip(address: SockaddrStorage) -> Option<IpAddr> {
+pub(crate) fn ip(address: SockaddrStorage) -> Option<IpAddr> {
     let v4 = address.as_sockaddr_in().map(|it| it.ip().into());
     v4.or_else(|| Some(address.as_sockaddr_in6()?.ip().into()))
 }

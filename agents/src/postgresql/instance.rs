@@ -20,7 +20,8 @@ use crate::{
     call::{self, Call, Failure},
     cluster::{Cluster, NEVER},
     hang::{self, Activity},
-    programs::{Mishap, Owner, in_seconds},
+    interfaces,
+    programs::{self, Mishap, Owner, in_seconds},
 };
 use crmd_core::copies::{self, Advice, Report};
 use ocf_runner::OcfCode;
@@ -28,6 +29,11 @@ use std::time::{Duration, Instant};
 
 /// With less room than this, the server may be unable to begin the next file of its log.
 const LEAST_ROOM_BYTES: u64 = 32 << 20;
+
+/// How long a promotion waits for the writers' address to leave the former primary.
+const ADDRESS_LEAVES: Duration = Duration::from_millis(100);
+/// An address that is still there so long after a demotion is not going to leave.
+const ADDRESS_STAYS_MS: u64 = 10_000;
 
 /// The instance on this node, for the time of one operation.
 pub(super) struct Instance<'c> {
@@ -267,6 +273,7 @@ impl<'c> Instance<'c> {
             self.server.stop(clean_until(self.call, has_failed))?;
             (self.state.phase, self.state.is_promoting) = (Phase::Idle, false);
             if !has_failed {
+                self.state.demoted_ms = Some(now_ms());
                 let marked = self.mark_end(last.and_then(Result::ok).as_ref());
                 marked.unwrap_or_else(|text| eprintln!("{text}"));
             }
@@ -277,7 +284,7 @@ impl<'c> Instance<'c> {
         if self.server.postmaster().is_none() {
             self.state.phase = Phase::Idle;
         }
-        // It no longer takes writes. The standby starts while the next primary is promoted, unless it is to be stopped anyway.
+        // It no longer takes writes. The standby starts once the writers' address has left, unless it is to be stopped anyway.
         self.is_hurried = true;
         let heir = self.call.meta("notify_promote_uname");
         let has_heir = heir.is_some_and(|node| Some(node) != self.call.meta("on_node"));
@@ -315,6 +322,14 @@ impl<'c> Instance<'c> {
             (("pre", "promote"), false) if self.server.postmaster().is_some() => {
                 self.show_position(call.meta("notify_promote_uname").unwrap_or_default())?;
             }
+            (("pre", "promote"), false) if self.state.demoted_ms.is_some() && self.is_alive() => {
+                // Commits will wait for this standby, so it starts while the next primary is promoted.
+                let until = Instant::now() + ADDRESS_LEAVES;
+                if programs::wait(until, || !self.would_get_writers()) {
+                    self.is_hurried = true;
+                    self.follow(true, Duration::ZERO)?;
+                }
+            }
             (("post", "promote"), true) => self.lead(&nobody, patience)?,
             (("post", "promote"), false) if self.is_alive() => {
                 // The service's address waits for this operation. A copy that no commit waits for is started by its monitor.
@@ -330,6 +345,17 @@ impl<'c> Instance<'c> {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Whether a standby that started now would get the clients of the primary that it has just been.
+    pub(super) fn would_get_writers(&mut self) -> bool {
+        let is_recent = |ms| now_ms() < ms + ADDRESS_STAYS_MS;
+        let would = self.state.demoted_ms.is_some_and(is_recent) && {
+            let addresses = self.cluster().ok().and_then(Cluster::writers_addresses);
+            addresses.into_iter().flatten().any(interfaces::has)
+        };
+        self.state.demoted_ms.take_if(|_| !would);
+        would
     }
 
     fn is_alive(&self) -> bool {

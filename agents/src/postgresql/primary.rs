@@ -67,7 +67,7 @@ impl Instance<'_> {
         let state = &mut self.state;
         (state.replay, state.replay_waits) = Default::default();
         (state.has_crashed, state.is_promoting, state.bounded_ms) = (false, false, None);
-        state.waits = Default::default();
+        (state.waits, state.demoted_ms) = Default::default();
         let led = self.lead(&Nodes::new(), Duration::ZERO);
         led.unwrap_or_else(|text| eprintln!("{text}"));
         Ok(())

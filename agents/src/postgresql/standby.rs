@@ -263,7 +263,7 @@ impl Instance<'_> {
             self.server.end_readers();
         }
         if postmaster.is_some() && primary.is_none()
-            || postmaster.is_none() && self.state.phase != Phase::Idle
+            || postmaster.is_none() && (self.state.phase != Phase::Idle || self.would_get_writers())
         {
             return Ok(false);
         }

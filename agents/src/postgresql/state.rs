@@ -36,6 +36,8 @@ pub(super) struct State {
     pub(super) is_promoting: bool,
     /// The standby has had all that a primary had since the instance was started, so its data has not been replaced with older data.
     pub(super) has_followed: bool,
+    /// When the primary was demoted, until the writers' addresses have left this node.
+    pub(super) demoted_ms: Option<u64>,
     pub(super) waits: Waits,
     pub(super) replay_waits: ReplayWaits,
     /// What is known of a standby's replay. It outlasts a stop, but not a repair.

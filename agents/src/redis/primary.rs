@@ -51,7 +51,7 @@ impl Instance<'_> {
         }
         let mut record = self.claim(&info)?;
         (self.state.served, self.state.has_yielded) = (Some(info.run_id), false);
-        self.state.led = Some(record.to_string());
+        (self.state.led, self.state.promoted_ms) = (Some(record.to_string()), Some(now_ms()));
         self.state.save()?;
         self.remember(&record);
         self.client
@@ -155,12 +155,18 @@ impl Instance<'_> {
             return self.publish(NEVER, Report::of(State::Primary), &Hints::default());
         };
         self.state.served = Some(info.run_id.clone());
+        if occasion.keeps_clients_waiting(&old) {
+            // The first monitor waits for the replicas instead.
+            return Ok(());
+        }
         let (began, barrier, remotes) = (
             Instant::now(),
             info.position.offset,
             self.cluster()?.remotes(),
         );
-        let are_coming = matches!(occasion, Occasion::AfterStart | Occasion::AfterPromotion);
+        let since_promotion = self.state.promoted_ms.map(|ms| now_ms() - ms);
+        let are_coming = matches!(occasion, Occasion::AfterStart | Occasion::AfterPromotion)
+            || since_promotion.is_some_and(|ms| Duration::from_millis(ms) < CONNECTION);
         let (replicas, current) = loop {
             let replicas = self.replicas(occasion)?;
             let current = &standing::current(&info, &replicas, &old.standbys, barrier) - &remotes;

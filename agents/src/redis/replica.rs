@@ -29,6 +29,8 @@ const REPLICA: &str = "100";
 
 /// How long a copy waits before a promotion for the others to say how much they have.
 const COMPARISON: Duration = Duration::from_secs(1);
+/// How long a replica may take to connect while clients wait. Otherwise its next monitor reports that.
+const HURRY: Duration = Duration::from_millis(50);
 /// After this time, a replica that the primary does not count, or whose link is down, is not about to follow.
 const HOPELESS_S: u64 = 10;
 
@@ -45,9 +47,18 @@ pub(super) enum Occasion {
     AfterPromotion,
 }
 
+impl Occasion {
+    /// Whether clients wait for the service's address, which comes after this notification. A new service has none yet.
+    pub(super) fn keeps_clients_waiting(self, record: &Record) -> bool {
+        self == Self::AfterPromotion && record.timeline > 1
+    }
+}
+
 impl Instance<'_> {
     pub(super) fn follow(&mut self, mut info: Info, occasion: Occasion) -> Result<(), String> {
-        let (me, until) = (self.me()?, Instant::now() + CONNECTION);
+        let (me, began) = (self.me()?, Instant::now());
+        let is_hurried = occasion.keeps_clients_waiting(&self.record()?);
+        let until = began + if is_hurried { HURRY } else { CONNECTION };
         let is_probe = occasion == Occasion::Monitor && !self.call.is_recurring();
         let may_act = !is_probe && self.call.is_managed();
         loop {
@@ -94,9 +105,9 @@ impl Instance<'_> {
                 }
             };
             if is_done || !may_act || Instant::now() >= until {
-                return self.report_replica(&record, &info, is_linked, &hints);
+                return self.report_replica(&record, &info, [is_linked, is_hurried], &hints);
             }
-            thread::sleep(2 * MOMENT);
+            thread::sleep(if is_hurried { MOMENT / 4 } else { 2 * MOMENT });
             self.fresh_cluster()?;
             info = self.client.info(in_seconds(1))?;
         }
@@ -166,7 +177,7 @@ impl Instance<'_> {
         &mut self,
         record: &Record,
         info: &Info,
-        is_linked: bool,
+        [is_linked, is_hurried]: [bool; 2],
         primary: &Hints,
     ) -> Result<(), String> {
         let (me, is_remote) = (self.me()?, self.is_on_remote_node()?);
@@ -182,6 +193,7 @@ impl Instance<'_> {
             }
             () if is_linked && !is_hopeless => Report::of(State::CatchingUp),
             () if info.is_syncing => Report::of(State::Copying),
+            () if is_hurried => Report::of(State::CatchingUp),
             () => Report::of(State::Disconnected)
                 .with_problem(self.cluster()?.cut_off_from(&record.primary)),
         };

@@ -26,6 +26,8 @@ pub(super) struct State {
     pub(super) unplugged_ms: Option<u64>,
     /// It was demoted for that reason, and could not pass on its last writes. They are lost, as in any failover.
     pub(super) has_yielded: bool,
+    /// When it was promoted.
+    pub(super) promoted_ms: Option<u64>,
     /// The last record in which it was the primary.
     pub(super) led: Option<String>,
     /// When the data files were last written before the server's start.

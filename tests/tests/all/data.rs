@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
+mod clients;
 mod guards;
 mod postgresql;
 mod redis_copies;

@@ -206,6 +206,62 @@ expect 0 '' monitor
 expect 0 '' stop
 expect 7 '' monitor
 
+# Clients learn that their connections have ended, but not those of other addresses, of the cluster or of NFS.
+clients="$(dirname "$0")/clients.pl" log="$HA_RSCTMP/client"
+says() { grep -qs "$2" "$log-$1"; }
+# Starts a program on a machine, in the background and with this name.
+behind() {
+	name="$1" machine="$2"
+	shift 2
+	rm -f "$log-$name"
+	nsenter --target "$machine" --net perl "$clients" "$@" >"$log-$name" 2>&1 &
+	started="$started $!"
+	until_true says "$name" 'listening\|open'
+}
+started=
+trap 'kill $neighbour $other $started 2>/dev/null' EXIT
+behind here $$ serve 7000 5560 2049
+behind other $other serve 7000
+unset OCF_RESKEY_nic OCF_RESKEY_cidr_netmask
+echo 0 >/proc/sys/net/ipv4/conf/net1/forwarding
+for addresses in '192.0.2.7/24 192.0.2.251' '2001:db8::7/64 2001:db8::251'; do
+	address="${addresses% *}"
+	export OCF_RESKEY_ip="${address%/*}" OCF_RESKEY_reset_connections=true OCF_RESKEY_refuse_during_move=true
+	expect 0 '' start
+	behind own $neighbour wait "${addresses#* }" 7000
+	behind cluster $neighbour wait "$OCF_RESKEY_ip" 5560
+	behind nfs $neighbour wait "$OCF_RESKEY_ip" 2049
+	behind eager $neighbour wait "$OCF_RESKEY_ip" 7000
+	expect 0 '' stop
+	until_true says eager refused
+	# The address is back while the process that refuses is still there.
+	expect 0 '' start
+	behind again $neighbour wait "$OCF_RESKEY_ip" 7000 once
+	for name in own cluster nfs again; do
+		! says $name ended || fail "$OCF_RESKEY_ip: the connection '$name' was reset"
+	done
+	expect 0 '' stop
+	until_true says again ended
+
+	# The other node is lost, and its daemon has listed a connection.
+	on $other ip address add "$address" dev net3 nodad 2>/dev/null
+	on $neighbour ip neighbour flush to "$OCF_RESKEY_ip"
+	behind lost $neighbour wait "$OCF_RESKEY_ip" 7000 once
+	on $other ip address delete "$address" dev net3
+	mkdir -p "$HA_RSCTMP/connections/$OCF_RESKEY_ip"
+	client="${addresses#* }"
+	sed "s/open from/${client%1}2 7000/" "$log-lost" >"$HA_RSCTMP/connections/$OCF_RESKEY_ip/members"
+	OCF_RESKEY_assume_free=true expect 0 '' start
+	until_true says lost ended
+
+	# Without the right to send packets of its own, it still starts and stops.
+	for action in stop start stop; do
+		setpriv --bounding-set -net_raw --inh-caps -net_raw "$agent" $action 2>/dev/null || fail "$action needs CAP_NET_RAW"
+	done
+	expect 7 '' monitor
+done
+unset OCF_RESKEY_reset_connections OCF_RESKEY_refuse_during_move
+
 # On an interface without an address of its own, removing the first address keeps the others.
 ip link add bare type veth peer name port4
 ip link set bare up

@@ -643,3 +643,33 @@ fn a_service_of_debians_agent_is_warned_of_and_converted() {
     database.wait_for_standbys(2);
     database.assert_nothing_is_lost();
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn the_writers_address_leads_to_no_standby_in_a_move() {
+    let Some(database) = Database::up("clients of PostgreSQL", "") else {
+        return;
+    };
+    database.wait_for_standbys(2);
+    let ask = format!("{} -h {ADDRESS} -U postgres -Atc", psql());
+    let ask = format!("{ask} \"select 'standby: ' || pg_is_in_recovery()\"");
+    // A stop that takes long gives the former primary the time to start again.
+    let site = &database.site;
+    let slow = site.cluster.lab.share(
+        "slow-ip",
+        "#!/bin/sh\ncase $* in *'address delete'*) sleep 1 ;; esac\nexec /run/ip \"$@\"\n",
+    );
+    site.cluster.on(
+        site.primary(),
+        &format!(
+            "ip=$(readlink -f $(command -v ip)); touch /run/ip; chmod +x {slow}; \
+             mount --bind $ip /run/ip && mount --bind {slow} $ip"
+        ),
+    );
+    let said = site.said_during_move(&ask);
+    assert!(
+        said.contains("standby: f") && !said.contains("standby: t"),
+        "{said}"
+    );
+    database.wait_for_standbys(2);
+}
