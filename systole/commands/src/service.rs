@@ -5,6 +5,7 @@ mod add;
 mod agents;
 pub(crate) mod assembly;
 mod check;
+mod connections;
 mod control;
 mod convert;
 mod copies;

@@ -5,6 +5,7 @@
 
 pub mod addresses;
 pub mod checks;
+pub mod connections;
 pub mod copies;
 pub mod drill;
 pub mod explain;

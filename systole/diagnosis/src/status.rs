@@ -6,6 +6,7 @@ mod boot;
 mod by_hand;
 mod causes;
 mod checks;
+mod connections;
 mod converted;
 mod copies;
 mod device_times;
@@ -756,6 +757,7 @@ impl Answer {
         notes.extend(checks::note(cib));
         notes.extend(converted::note(cib));
         notes.extend(split_address::notes(view));
+        notes.extend(connections::notes(cib, view));
         notes.extend(by_hand::notes(cib, view));
         notes.extend(Claim::find(cib).map(|claim| of_drill(&claim, now_s)));
         notes.extend(problems::probable_mistake(cib));

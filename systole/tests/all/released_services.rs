@@ -103,6 +103,8 @@ fn another_request_for_a_released_service_is_refused() {
             "--op stop.timeout=6min",
         ),
         ("60233f9a", "--meta migration-threshold=3", ""),
+        ("4e8fc1dc", "--op stop.timeout=5min", ""),
+        ("4e8fc1dc", "--op monitor.interval=5s", ""),
         ("60233f9a", "--with base", "--apart-from base"),
         ("60233f9a", "-p force_stop=true", ""),
         (
@@ -146,4 +148,55 @@ fn a_request_can_be_repeated_in_a_cluster_with_more_nodes_and_new_defaults() {
     let grown = place.cib().replace("</nodes>", node);
     place.write("cib.xml", &grown.replace("</configuration>", default));
     place.expect_no_change(&request, 0, "new is unchanged");
+}
+
+#[test]
+fn a_request_without_an_earlier_option_is_another_request() {
+    let add = "service add new --template redis --address 192.0.2.100 --force";
+    for option in [
+        "--op monitor.interval=4s",
+        "--op stop.timeout=300s",
+        "--meta failure-timeout=1h",
+    ] {
+        let place = cluster();
+        place.expect(&format!("{add} {option}"), 0, "");
+        place.expect_no_change(&format!("{add} {option}"), 0, "new is unchanged");
+        place.expect_no_change(add, 108, "already has");
+    }
+}
+
+/// What the addresses of a service do for their clients: a word for each parameter and for the order after a promotion.
+fn for_clients(place: &Place) -> Vec<&'static str> {
+    let words = [
+        ("resets", r#"name="reset_connections" value="true""#),
+        ("refuses", r#"name="refuse_during_move" value="true""#),
+        ("order", r#"id="new-address-after-promote-new""#),
+    ];
+    let cib = place.cib();
+    Vec::from_iter(words.iter().filter(|it| cib.contains(it.1)).map(|it| it.0))
+}
+
+#[test]
+fn the_command_that_status_names_gives_a_released_service_what_a_new_one_has_for_its_clients() {
+    let command = "service set new --reset-connections";
+    for (words, expected) in [
+        ("address --address 192.0.2.100 --address", &["resets"][..]),
+        ("--unit nginx --check 80", &["resets"]),
+        ("--read-address", &["resets", "refuses", "order"]),
+        ("redis", &["resets", "refuses", "order"]),
+        ("--promotable", &["resets", "refuses", "order"]),
+        ("nfs", &[]),
+        ("--hetzner --check", &[]),
+        ("--hetzner --clone", &[]),
+    ] {
+        let ((old, request), new) = (released("4e8fc1dc", words), cluster());
+        let is_named = || old.run("status", &[]).out.contains(command);
+        assert_eq!(is_named(), !expected.is_empty(), "{words}");
+        let code = old.run(&format!("{command} --force"), &[]).code;
+        assert_eq!(code, Some(if expected.is_empty() { 64 } else { 0 }));
+        assert!(!is_named(), "{words}");
+        old.expect_no_change(&request, 0, "new is unchanged");
+        new.expect(&request, 0, "");
+        assert_eq!([for_clients(&old), for_clients(&new)], [expected; 2]);
+    }
 }

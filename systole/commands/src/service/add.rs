@@ -53,7 +53,7 @@ impl Add {
         let (name, template) = self.wish.complete(report)?;
         let document = source.document()?;
         let mut new = template::make(&name, template, &self.wish, &document)?;
-        if repetition::is_carried_out(&name, &self.wish, &new, &document)? {
+        if repetition::is_carried_out((&name, template), &self.wish, &new, &document)? {
             let service = Service::of(&name, &document, &View::of(&document, time::now_s()));
             report.set("service", json!(service));
             report.line(&format!("{name} is unchanged. It {}.", service.state()));

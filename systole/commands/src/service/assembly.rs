@@ -66,7 +66,7 @@ impl Assembly<'_> {
 
     fn wish(&self) -> (Template, Wish) {
         let mut wish = Wish::default();
-        wish.clone = self.is_clone;
+        (wish.clone, wish.is_converted) = (self.is_clone, true);
         let pieces = || self.pieces.iter();
         if !self.is_clone && pieces().all(|piece| piece.agent == ADDRESS_AGENT) {
             let parameters = pieces().flat_map(|piece| &piece.parameters);

@@ -1,15 +1,16 @@
 //! Tells whether a request of `systole service add` has been carried out before, by this release or an earlier one.
 //!
 //! The service must be what its template makes today, except for values that the request does not name and that the template
-//! *works out* or has *added* since its first release. Whoever changes a template enters the new value in one of these two lists.
+//! has chosen otherwise before: in an earlier release, or in a smaller cluster. Whoever changes a template enters that in a list here.
 
 use super::{
     check,
+    connections::{REFUSES, RESETS, after_promotion},
     settings::{META, PARAMETERS},
-    template::{NODE_LIST, ON_MEMBERS, WAIT_FOR_LAST_PRIMARY},
-    wish::Wish,
+    template::{self, NODE_LIST, ON_MEMBERS, WAIT_FOR_LAST_PRIMARY, is_own_failure_timeout},
+    wish::{Template, Wish},
 };
-use crate::configuration as config;
+use crate::configuration::{self as config, TEMPLATE};
 use cib::{
     Element,
     options::resource::{
@@ -17,23 +18,26 @@ use cib::{
     },
 };
 use client::Failure;
+use diagnosis::checks::is_check;
 use ocf_agents::{check::settings::RETRY_AFTER, hang};
 use std::collections::BTreeMap;
 
-/// These depend on the size of the cluster, on what the installed agents recommend, or on the release. They may have any value.
-const WORKED_OUT: [(Kind, &str); 4] = [
-    (Kind::Meta, FAILURE_TIMEOUT.name),
-    (Kind::Operation, "timeout"),
-    (Kind::Operation, "interval"),
-    (Kind::Parameter, NODE_LIST),
+/// The times that earlier releases have chosen: the type of the agent, the action, the option and its value.
+const EARLIER_TIMES: [[&str; 4]; 3] = [
+    ["redis", "notify", "timeout", "90s"],
+    ["redis", "monitor", "interval", "4s"],
+    ["redis", "monitor", "interval", "3s"],
 ];
 
 /// Earlier releases did not set these, or a default of the cluster took their place. They may be missing.
-const ADDED: [(Kind, &str); 6] = [
+const ADDED: [(Kind, &str); 9] = [
+    (Kind::Meta, FAILURE_TIMEOUT.name),
     (Kind::Meta, MIGRATION_THRESHOLD.name),
     (Kind::Meta, MOVE_AFTER_FAILURES.name),
     (Kind::Meta, RESOURCE_STICKINESS.name),
     (Kind::Parameter, hang::TIMEOUT),
+    (Kind::Parameter, REFUSES),
+    (Kind::Parameter, RESETS),
     (Kind::Parameter, RETRY_AFTER),
     (Kind::Parameter, WAIT_FOR_LAST_PRIMARY),
 ];
@@ -44,7 +48,7 @@ const ADDED: [(Kind, &str); 6] = [
 /// # Errors
 /// The options of the wish do not apply to `new`.
 pub(super) fn is_carried_out(
-    name: &str,
+    (name, template): (&str, Template),
     wish: &Wish,
     new: &Element,
     document: &Element,
@@ -55,9 +59,15 @@ pub(super) fn is_carried_out(
     };
     let has_constraints = made("constraints").all(|wanted| match existing("constraints", wanted) {
         Some(present) => present == wanted,
-        None => wanted.id() == Some(&format!("{name}{ON_MEMBERS}")),
+        None => {
+            wanted.id() == Some(&format!("{name}{ON_MEMBERS}"))
+                || *wanted == after_promotion(name, wanted.attr("then").unwrap_or_default())
+                    && existing_resource(document, name)
+                        .is_some_and(|it| config::meta(it, TEMPLATE) == Some("redis"))
+        }
     });
 
+    let plain = template::without_options(name, template, wish, document)?;
     let bare = with_only_options(name, wish, new)?;
     let options = Values::of(bare.children_named("resources").flat_map(Element::children));
     let check = check::id(name);
@@ -73,18 +83,60 @@ pub(super) fn is_carried_out(
         let is_in = |list: &[_]| list.contains(&(key.kind, key.name));
         // The cluster may have got its default after the service was added.
         let is_left_to_default = wanted.is_none() && config::has_default(document, key.name);
-        let is_free =
-            is_in(&WORKED_OUT) || is_in(&ADDED) && (present.is_none() || is_left_to_default);
+        let was_chosen = |value: &&str| was_chosen(key, value, [&plain, document], name);
+        let is_free = present.is_some_and(|all| all.iter().all(was_chosen))
+            || is_in(&ADDED) && (present.is_none() || is_left_to_default);
         wanted == present || is_in(&[(Kind::Meta, TARGET_ROLE.name)]) || is_free && !is_named(key)
     });
     Ok(has_constraints && has_resources)
+}
+
+/// Whether a template has come to this value by itself. Any other was asked for, so a request without it is another request.
+fn was_chosen(key: &Key<'_>, value: &str, [plain, document]: [&Element; 2], name: &str) -> bool {
+    let Some(resource) = existing_resource(document, key.resource) else {
+        return false;
+    };
+    match (key.kind, key.operation) {
+        (Kind::Parameter, _) => key.name == NODE_LIST,
+        (Kind::Meta, _) if key.name == FAILURE_TIMEOUT.name => {
+            // A check has the time of its service.
+            let own = if is_check(resource) {
+                name
+            } else {
+                key.resource
+            };
+            plain
+                .find_id(own)
+                .is_some_and(|it| is_own_failure_timeout(it, value))
+        }
+        (Kind::Operation, [Some(action), _]) => {
+            let row = [
+                resource.attr("type").unwrap_or_default(),
+                action,
+                key.name,
+                value,
+            ];
+            // An option changes the interval, but not the id that the template has made of its own.
+            let id = format!("{}-{action}-{value}", key.resource);
+            EARLIER_TIMES.contains(&row)
+                && (key.name != "interval" || resource.find_id(&id).is_some())
+        }
+        _ => false,
+    }
+}
+
+fn existing_resource<'d>(document: &'d Element, id: &str) -> Option<&'d Element> {
+    document
+        .child("configuration")?
+        .child("resources")?
+        .find_id(id)
 }
 
 /// The service with only those meta attributes and times that `--meta` and `--op` give it.
 fn with_only_options(name: &str, wish: &Wish, new: &Element) -> Result<Element, Failure> {
     fn strip(element: &mut Element) {
         element.retain_children(|child| child.name() != META);
-        element.retain_attrs(|name, _| !WORKED_OUT.contains(&(Kind::Operation, name)));
+        element.retain_attrs(|name, _| !["timeout", "interval"].contains(&name));
         element.children_mut().for_each(strip);
     }
     let mut bare = new.clone();

@@ -3,6 +3,7 @@
 use super::{
     agents,
     check::{self, Check},
+    connections,
     relations::{self, Dependent, Relations},
     server_settings::{self, Change},
     settings::{self, META, PARAMETERS, Settings},
@@ -28,6 +29,7 @@ use std::collections::BTreeSet;
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args([
     "parameters", "unset", "meta", "unset_meta", "op", "after", "with", "apart_from", "independent_of",
     "check", "check_interval", "check_timeout", "check_failures", "check_successes", "check_grace", "no_check",
+    "reset_connections",
 ]))]
 pub(super) struct Set {
     /// A service, one of its parts, or any other resource.
@@ -53,6 +55,9 @@ pub(super) struct Set {
     /// No longer run it after, with or apart from this service or resource. Can be repeated.
     #[arg(long, value_name = "SERVICE")]
     independent_of: Vec<String>,
+    /// Have its addresses tell their clients when they move, as those of a new service do. Nothing is restarted.
+    #[arg(long)]
+    reset_connections: bool,
     /// Do not restart PostgreSQL for the settings that need that.
     #[arg(long)]
     no_restart: bool,
@@ -198,6 +203,13 @@ impl Set {
         }
         self.settings.apply(configuration, &self.name)?;
         self.relate(configuration, view)?;
+        if self.reset_connections && !connections::apply(configuration, &self.name)? {
+            return Err(Failure::usage(format!(
+                "{} has no address whose clients should be told. To insist, set {}=true for an address",
+                self.name,
+                connections::RESETS
+            )));
+        }
         Ok(unfit)
     }
 

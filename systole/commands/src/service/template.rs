@@ -17,7 +17,7 @@ pub(super) use redis::WAIT_FOR_LAST_PRIMARY;
 pub(super) use routed::{SERVERS, servers_of};
 
 use super::{
-    outline,
+    connections, outline,
     relations::{Dependent, colocation},
     wish::{Template, Wish},
 };
@@ -57,6 +57,20 @@ pub(super) fn make(
     wish: &Wish,
     document: &Element,
 ) -> Result<Element, Failure> {
+    let mut new = without_options(name, template, wish, document)?;
+    wish.settings.apply(&mut new, name)?;
+    let has_threshold = config::has_default(document, MIGRATION_THRESHOLD.name);
+    wish.check.apply(&mut new, name, has_threshold)?;
+    Ok(new)
+}
+
+/// The same without `--meta`, `--op` and `--check`.
+pub(super) fn without_options(
+    name: &str,
+    template: Template,
+    wish: &Wish,
+    document: &Element,
+) -> Result<Element, Failure> {
     let maker = Maker {
         name,
         template,
@@ -90,9 +104,9 @@ pub(super) fn make(
     let mut new = Element::new("configuration")
         .with_child(section("resources", resources))
         .with_child(section("constraints", constraints));
-    wish.settings.apply(&mut new, name)?;
-    let has_threshold = config::has_default(document, MIGRATION_THRESHOLD.name);
-    wish.check.apply(&mut new, name, has_threshold)?;
+    if !wish.is_converted {
+        connections::apply(&mut new, name)?;
+    }
     Ok(new)
 }
 
@@ -100,6 +114,23 @@ pub(super) fn make(
 /// Those of the other templates keep track of which copies are current.
 fn is_never_retried(template: Template, wish: &Wish) -> bool {
     template == Template::Agents && wish.promotable
+}
+
+/// The time that a start may hang on so many nodes, but at least the shortest `failure-timeout`.
+fn turns_s(resource: &Element, nodes: usize) -> u64 {
+    let operations = resource.descendants().filter(|e| e.name() == "op");
+    let starts = operations.filter(|op| op.attr("name") == Some("start"));
+    let timeouts_ms = starts.filter_map(|op| values::time_ms(op.attr("timeout")?).ok());
+    let turn_s = timeouts_ms.max().unwrap_or_default() / 1000 + STOP_S;
+    FAILURE_TIMEOUT_S.max(turn_s * nodes as u64)
+}
+
+/// Whether a template gives a resource this `failure-timeout` in a cluster of some size. For agents of the user's choice with a
+/// primary, earlier releases have set one and people are advised to change it, so any counts.
+pub(super) fn is_own_failure_timeout(resource: &Element, value: &str) -> bool {
+    let is_advised = config::meta(resource, TEMPLATE) == Some("agents")
+        && config::meta(resource, PROMOTABLE[0].0).is_some();
+    is_advised || (0..=MOST_TURNS).any(|nodes| value == format!("{}s", turns_s(resource, nodes)))
 }
 
 fn numbered(role: &str, number: usize) -> String {
@@ -250,15 +281,11 @@ impl Maker<'_> {
         if self.template == Template::Redis && resource.name() == "clone" {
             return FAILURE_TIMEOUT_S;
         }
-        let operations = resource.descendants().filter(|e| e.name() == "op");
-        let starts = operations.filter(|op| op.attr("name") == Some("start"));
-        let timeouts_ms = starts.filter_map(|op| values::time_ms(op.attr("timeout")?).ok());
-        let turn_s = timeouts_ms.max().unwrap_or_default() / 1000 + STOP_S;
         let is_anywhere = !matches!(self.template, Template::Postgresql | Template::Redis);
         let nodes = self.view.nodes.iter();
         let nodes = nodes.filter(|node| is_anywhere || node.kind == NodeKind::Member);
         let nodes_between = nodes.count().saturating_sub(2).min(MOST_TURNS);
-        FAILURE_TIMEOUT_S.max(turn_s * nodes_between as u64)
+        turns_s(resource, nodes_between)
     }
 
     /// A service should not be interrupted only because a node has returned, and should leave a node on which it keeps crashing.

@@ -114,6 +114,9 @@ pub(super) struct Wish {
     /// Another parameter for the agent of the server, machine or job. Can be repeated.
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = values::parameter)]
     pub(super) parameter: Vec<(String, String)>,
+    /// It stands for a service of another product, and is to behave like that.
+    #[arg(skip)]
+    pub(super) is_converted: bool,
 }
 
 /// Checks an answer or an option, and returns it as the templates need it.
