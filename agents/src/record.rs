@@ -37,6 +37,8 @@ pub(crate) struct Record {
     pub(crate) parent: String,
     /// A primary of Redis has been demoted in order, so nothing was written after the position.
     pub(crate) is_sealed: bool,
+    /// The primary of Redis has said that it keeps nothing on its disk.
+    pub(crate) is_volatile: bool,
 }
 
 impl Record {
@@ -122,6 +124,7 @@ impl fmt::Display for Record {
             ),
             (!self.parent.is_empty(), format!(" parent={}", self.parent)),
             (self.is_sealed, " sealed=true".to_owned()),
+            (self.is_volatile, " volatile=true".to_owned()),
         ];
         let mut present = optional.iter().filter(|(is_present, _)| *is_present);
         present.try_for_each(|(_, field)| f.write_str(field))
@@ -156,6 +159,7 @@ impl FromStr for Record {
             history: field(text, "history").unwrap_or_default(),
             parent: field(text, "parent").unwrap_or_default(),
             is_sealed: field(text, "sealed").unwrap_or(false),
+            is_volatile: field(text, "volatile").unwrap_or(false),
         })
     }
 }
@@ -182,6 +186,7 @@ pub(crate) mod tests {
             history: "9f".to_owned(),
             parent: "3c".to_owned(),
             is_sealed: true,
+            is_volatile: true,
             ..record()
         };
         for record in [record(), Record::chosen("a", None, 3), sealed] {

@@ -21,8 +21,9 @@ mod server;
 pub(crate) mod settings;
 mod silence;
 mod state;
+mod ways;
 
-pub use self::{config::directives, persistence::Persistence};
+pub use self::{config::directives, persistence::Persistence, settings::USUAL_CONFIGS};
 use crate::call::{Call, Failure};
 use instance::Instance;
 use ocf_runner::OcfCode;
@@ -56,7 +57,7 @@ pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
         return instance.keep_off(action, &other);
     }
     let done = |()| OcfCode::Success;
-    match action {
+    let result = match action {
         "start" => instance.start().map(done),
         "stop" => instance.stop().map(done),
         "monitor" => instance.monitor(),
@@ -72,5 +73,9 @@ pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
             OcfCode::ErrUnimplemented,
             format!("there is no action '{action}'"),
         )),
+    };
+    if is_known {
+        instance.name_process();
     }
+    result
 }

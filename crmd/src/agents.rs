@@ -2,6 +2,7 @@
 
 mod copies;
 mod declared;
+mod servers;
 mod shortage;
 mod units;
 mod verify;
@@ -45,6 +46,7 @@ pub(crate) struct Agents {
     declared: ReportedAgents,
     observers: copies::Observers,
     units: units::UnitWatcher,
+    servers: servers::ServerWatcher,
     held: HeldAddresses,
     life: Arc<str>,
     simulated: Option<Arc<dyn SimulatedAgents>>,
@@ -81,6 +83,7 @@ impl Agents {
             runner,
             devices,
             units: units::UnitWatcher::start(events.clone()),
+            servers: servers::ServerWatcher::default(),
             held: HeldAddresses::default(),
             events,
             declared: ReportedAgents::default(),
@@ -159,6 +162,7 @@ impl Agents {
         let (mut outcome, ()) = futures::join!(runs, declares);
         hide_secrets(&ordered, &mut outcome);
         self.observers.after(&self.runner, &action, outcome.rc);
+        self.servers.after(&self.runner, &action, &self.events);
         self.held.after(&action, outcome.rc);
         let lines = complaint(&outcome);
         log_complaint(&ordered, &outcome, &lines);

@@ -19,7 +19,11 @@ use std::{
     sync::Arc,
 };
 
-use cib::{ByNode, Element, options::group};
+use cib::{
+    ByNode, Element,
+    agents::{Agent, Capability},
+    options::group,
+};
 use indexmap::IndexMap;
 
 use crate::value::{
@@ -589,6 +593,15 @@ impl<'a> Cluster<'a> {
             at = parent;
         }
         at
+    }
+
+    /// Whether this is a clone outside a bundle whose instances are primitives with such an agent.
+    pub(crate) fn instances_have(&self, clone: RscIx, capability: Capability) -> bool {
+        let r = &self.rscs[clone];
+        let first = r.children.first().map(|it| &self.rscs[*it]);
+        r.kind == Kind::Clone
+            && r.parent.is_none()
+            && first.is_some_and(|it| Agent::new(it.provider.as_deref(), &it.agent).has(capability))
     }
 
     /// Returns the clone that a resource is an instance of or is contained in.

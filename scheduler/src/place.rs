@@ -6,5 +6,5 @@ pub(crate) mod containers;
 pub(crate) mod instances;
 pub(crate) mod pauses;
 pub(crate) mod promotion;
-mod repeated_failures;
+pub(crate) mod repeated_failures;
 pub(crate) mod utilization;

@@ -6,19 +6,25 @@ use super::{
     settings::Settings,
 };
 use ::redis::{
-    Connection, ConnectionAddr, IntoConnectionInfo as _, RedisConnectionInfo, RedisError, Value,
+    Cmd, Connection, ConnectionAddr, IntoConnectionInfo as _, RedisConnectionInfo, RedisError,
+    Value,
 };
 use std::{
     cell::RefCell,
     iter::once,
     sync::mpsc::{self, Receiver},
     thread,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 /// How the refusal of every login begins, and what to do about it.
 pub(super) const NO_LOGIN: &str = "the agent cannot log in";
 pub(super) const LOGIN_REMEDY: &str = "put the present password into the configuration file, or set the parameters admin_user and admin_password";
+
+/// The code with which a server denies a user a command.
+const DENIED: &str = "NOPERM";
+/// How long a server has to say what a login may do.
+const TRIAL: Duration = Duration::from_millis(200);
 
 /// Why a server has given no answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +72,7 @@ impl From<RedisError> for Trouble {
 impl Client {
     /// A client of the server on this node. `last` is the login that has worked last: the files may already have the next password.
     pub(crate) fn of(settings: &Settings, last: Option<Login>) -> Self {
-        let given = last.into_iter().chain(settings.login.clone());
+        let given = settings.login.clone().into_iter().chain(last);
         let mut logins = Vec::new();
         for login in given.chain(settings.directives.logins()) {
             if !logins.contains(&login) {
@@ -111,11 +117,26 @@ impl Client {
 
     /// Has the server follow this host and port, or `no one`.
     pub(super) fn follow(&self, host: &str, port: &str, until: Instant) -> Result<(), Trouble> {
-        let name = self
-            .config
-            .command("slaveof")
-            .map_or("replicaof", |_| "slaveof");
-        self.run(&[&[name, host, port]], until)
+        self.run(&[&[self.follow_command(), host, port]], until)
+    }
+
+    fn follow_command(&self) -> &'static str {
+        let older = self.config.command("slaveof");
+        older.map_or("replicaof", |_| "slaveof")
+    }
+
+    /// Returns the server's words if it denies every login a command of a failover. It judges the rights before the arguments, which
+    /// make no sense here.
+    pub(super) fn denied_failover(&self) -> Option<String> {
+        let follow = [self.follow_command(), "nowhere", "no port"];
+        let pause = ["client", "pause", "no time"];
+        let denial = |commands: &[&[&str]]| match self.run(commands, Instant::now() + TRIAL) {
+            Err(Trouble::Refused(text)) if text.starts_with(DENIED) => Some(text),
+            _ => None,
+        };
+        // Commands that are only queued add nothing to the server's statistics of errors. But a login may lack just MULTI.
+        denial(&[&["multi"], &follow, &pause])?;
+        denial(&[&follow]).or_else(|| denial(&[&pause]))
     }
 
     /// Sends `INFO` and then the commands. A thread does that, because even connecting to a frozen server can take for ever.
@@ -136,12 +157,7 @@ impl Client {
         let ask = move || -> Answer {
             let plain = RedisConnectionInfo::default().set_skip_set_lib_name();
             let place = place.into_connection_info()?.set_redis_settings(plain);
-            let mut connection = ::redis::Client::open(place)?.get_connection()?;
-            let (mut value, login) = log_in(&mut connection, logins, &info)?;
-            for command in commands {
-                value = command.query(&mut connection)?;
-            }
-            Ok((value, login))
+            as_first_allowed(&::redis::Client::open(place)?, logins, &info, &commands)
         };
         // Without a thread, the sender is dropped, and the question counts as refused.
         let _ = thread::Builder::new().spawn(move || sender.send(ask()));
@@ -166,33 +182,48 @@ impl Client {
     }
 }
 
-/// Takes the first login that may run `INFO`, and returns it with that answer.
-fn log_in(connection: &mut Connection, logins: Vec<Login>, info: &::redis::Cmd) -> Answer {
-    let mut denial = None;
+/// Runs `INFO` and the commands with the first login that may run them all. Returns that with the last answer.
+fn as_first_allowed(
+    server: &::redis::Client,
+    logins: Vec<Login>,
+    info: &Cmd,
+    commands: &[Cmd],
+) -> Answer {
+    let (mut no_login, mut no_right) = (None, None);
     for login in logins {
-        let mut attempt = || -> Result<Value, RedisError> {
-            if login.password.is_some() {
-                let mut command = ::redis::cmd("auth");
-                command
-                    .arg(&login.user)
-                    .arg(&login.password)
-                    .exec(connection)?;
-            }
-            info.query(connection)
-        };
-        match attempt() {
-            Ok(value) => return Ok((value, login)),
+        // The last login may have left a transaction open.
+        let mut connection = server.get_connection()?;
+        let first = match log_in(&mut connection, &login, info) {
             Err(error) if is_denial(&error) => {
-                _ = denial.get_or_insert(String::from(Trouble::from(error)))
+                no_login.get_or_insert(String::from(Trouble::from(error)));
+                continue;
             }
-            Err(error) => return Err(error.into()),
+            other => other?,
+        };
+        match commands
+            .iter()
+            .try_fold(first, |_, it| it.query(&mut connection))
+        {
+            Err(error) if error.code() == Some(DENIED) => _ = no_right.get_or_insert(error.into()),
+            other => return Ok((other?, login)),
         }
     }
-    let denial = denial.unwrap_or_default();
-    Err(Trouble::Refused(format!("{NO_LOGIN} ({denial})")))
+    let no_login = no_login.unwrap_or_default();
+    Err(no_right.unwrap_or_else(|| Trouble::Refused(format!("{NO_LOGIN} ({no_login})"))))
+}
+
+fn log_in(connection: &mut Connection, login: &Login, info: &Cmd) -> Result<Value, RedisError> {
+    if login.password.is_some() {
+        let mut command = ::redis::cmd("auth");
+        command
+            .arg(&login.user)
+            .arg(&login.password)
+            .exec(connection)?;
+    }
+    info.query(connection)
 }
 
 fn is_denial(error: &RedisError) -> bool {
     let is_needless = error.detail().is_some_and(|it| it.contains("AUTH"));
-    is_needless || matches!(error.code(), Some("NOAUTH" | "WRONGPASS" | "NOPERM"))
+    is_needless || matches!(error.code(), Some("NOAUTH" | "WRONGPASS" | DENIED))
 }

@@ -9,21 +9,28 @@ use super::{
     rules::Hints,
     settings::Settings,
     state::State,
+    ways::Way,
 };
 use crate::{
     call::{self, Call, Failure},
     cluster::{Cluster, NEVER},
-    hang,
+    hang::{self, Activity},
     programs::{self, in_seconds},
     record::Nodes,
     scratch::Locked,
 };
 use crmd_core::copies::{self, Advice, Report};
 use ocf_runner::OcfCode;
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 /// How long an operation stays for replicas to connect, so that they count at once and not only after the next monitor.
 pub(super) const CONNECTION: Duration = Duration::from_millis(2_500);
+
+/// A server that takes longer to say whose it is counts as the resource's own.
+const OCCUPANT: Duration = Duration::from_millis(500);
 
 /// The instance on this node, for the time of one operation.
 pub(super) struct Instance<'c> {
@@ -33,6 +40,9 @@ pub(super) struct Instance<'c> {
     pub(super) state: Locked<State>,
     pub(super) hang_timeout: Duration,
     pub(super) cluster: Option<Cluster>,
+    pub(super) ways: BTreeMap<String, Way>,
+    /// What the server was doing before a question that it has not answered in this operation, and how long that was waited for.
+    pub(super) unanswered: Option<(Option<Activity>, Duration)>,
 }
 
 impl<'c> Instance<'c> {
@@ -50,6 +60,8 @@ impl<'c> Instance<'c> {
             state,
             hang_timeout: hang_timeout.unwrap_or(Duration::from_secs(hang::USUAL_TIMEOUT_S)),
             cluster: None,
+            ways: BTreeMap::new(),
+            unanswered: None,
         }
     }
 
@@ -240,9 +252,14 @@ impl<'c> Instance<'c> {
     }
 
     /// Returns the other resource whose server answers in place of this one's.
-    pub(super) fn occupant(&self) -> Option<String> {
-        let answers = self.state.silence.is_none();
-        answers.then(|| neighbours::occupant(self.call, &self.settings, &self.client))?
+    pub(super) fn occupant(&mut self) -> Option<String> {
+        if self.state.silence.is_some() {
+            return None;
+        }
+        let before = self.state.process.and_then(|it| Activity::of(it.id()));
+        let answer = self.client.info(Instant::now() + OCCUPANT);
+        self.unanswered = (answer == Err(Trouble::Late)).then_some((before, OCCUPANT));
+        neighbours::occupant(self.call, &self.settings, answer.ok()?)
     }
 
     /// The result of an action that must not touch the server of that other resource.
@@ -291,6 +308,23 @@ impl<'c> Instance<'c> {
     pub(super) fn deafness(&mut self, info: &Info) -> Option<Advice> {
         let (cluster, addresses) = (self.cluster.as_mut()?, &mut self.state.addresses);
         addresses.problem(cluster, info.port?, info.is_primary, "'bind * -::*'")
+    }
+
+    /// The problem of a server on which no login of the agent could do a failover. Only monitors ask, because nobody waits for them.
+    pub(super) fn lack_of_rights(&mut self) -> Option<Advice> {
+        let denial = self
+            .call
+            .is_recurring()
+            .then(|| self.client.denied_failover())?;
+        self.state.login = self.client.login();
+        let (denial, cluster) = (denial?, self.cluster.as_ref()?);
+        let (service, me) = (cluster.service(), &cluster.me);
+        Some(Advice::new(
+            format!(
+                "The agent of {service} on {me} has no login that could do a failover: {denial}"
+            ),
+            "let its user run REPLICAOF, SLAVEOF and CLIENT, or name another in the parameters admin_user and admin_password",
+        ))
     }
 
     pub(super) fn publish(

@@ -2,7 +2,7 @@
 
 use super::{
     AGENT, INNER_AGENT,
-    client::Client,
+    info::Info,
     settings::{self, Settings, Shared},
 };
 use crate::{
@@ -12,13 +12,7 @@ use crate::{
 use client::time;
 use ocf_runner::OcfCode;
 use scheduler::Reading;
-use std::{
-    path::Path,
-    time::{Duration, Instant},
-};
-
-/// A server that takes longer to say whose it is counts as the resource's own.
-const PATIENCE: Duration = Duration::from_millis(500);
+use std::path::Path;
 
 /// An instance of another Redis resource.
 struct Neighbour {
@@ -51,9 +45,8 @@ pub(super) fn check(call: &Call, own: &Settings, is_validation: bool) -> Result<
     Ok(())
 }
 
-/// Returns the other resource whose server answers at this one's socket.
-pub(super) fn occupant(call: &Call, own: &Settings, client: &Client) -> Option<String> {
-    let info = client.info(Instant::now() + PATIENCE).ok()?;
+/// Returns the other resource whose server has given this answer at this one's socket.
+pub(super) fn occupant(call: &Call, own: &Settings, info: Info) -> Option<String> {
     let config = settings::resolved(Path::new(&info.config_file?));
     if config == own.config {
         return None;

@@ -107,11 +107,9 @@ impl Instance<'_> {
             return Ok(Some(record));
         }
         // A report may be old, because nothing is monitored during a maintenance.
-        let may_serve = |node: &String| {
-            let said = self
-                .client
-                .at(self.settings.way_to(node))
-                .info(Instant::now() + 5 * QUESTION);
+        let may_serve = |instance: &mut Self, node: &String| {
+            let way = instance.way_to(node);
+            let said = instance.client.at(way).info(Instant::now() + 5 * QUESTION);
             !said.is_ok_and(|it| !it.is_primary)
         };
         let mut rivals = self
@@ -120,7 +118,7 @@ impl Instance<'_> {
             .map(Cluster::primaries)
             .unwrap_or_default();
         rivals.retain(|node| *node != me);
-        if rivals.iter().any(may_serve) {
+        if rivals.iter().any(|node| may_serve(self, node)) {
             return Ok(None);
         }
         let has_followed = self.state.followed.as_ref() == Some(&info.run_id);
@@ -196,6 +194,7 @@ impl Instance<'_> {
             } else {
                 current
             },
+            is_volatile: !self.settings.is_saved() && !info.is_logging,
             ..old.begun(&me, wall_ms())
         };
         new.note_history(&info.position);
@@ -251,7 +250,10 @@ impl Instance<'_> {
             )
         });
         let mut report = Report::of(State::Primary);
-        report.problem = self.deafness(info).or(refusal);
+        report.problem = self
+            .deafness(info)
+            .or(refusal)
+            .or_else(|| self.lack_of_rights());
         let hints = Hints {
             keeps_record: true,
             is_volatile: !self.settings.is_saved(),
@@ -377,10 +379,8 @@ impl Instance<'_> {
             let confirmed = replicas
                 .get(node)
                 .and_then(|it| it.confirmed(&own, &replicas));
-            let said = self
-                .client
-                .at(self.settings.way_to(node))
-                .info(Instant::now() + QUESTION);
+            let way = self.way_to(node);
+            let said = self.client.at(way).info(Instant::now() + QUESTION);
             let said = said
                 .ok()
                 .filter(|it| it.position.history == end.position.history);

@@ -88,7 +88,7 @@ impl Instance<'_> {
                 }
                 return self.offer(&info, occasion).map(drop);
             };
-            let way = self.settings.way_to(&record.primary);
+            let way = self.way_for_replica(&record.primary, &info);
             if may_act && !info.aims_at(&way) {
                 self.client
                     .follow(&way.0, &way.1.to_string(), in_seconds(2))?;
@@ -204,7 +204,7 @@ impl Instance<'_> {
         }
         if is_linked && is_recorded {
             self.remember(record);
-            report.problem = self.deafness(info);
+            report.problem = self.deafness(info).or_else(|| self.lack_of_rights());
         }
         let has_lasted =
             self.is_live(info) && self.position(info).is_some_and(|it| record.knows(&it));

@@ -8,6 +8,7 @@ use crate::{
     call::Failure,
     programs::{self, MOMENT, Owner, in_seconds},
     redis::client::Trouble,
+    scratch,
 };
 use process::remains::Process;
 use rustix::fs::{Access, MemfdFlags, access, memfd_create};
@@ -44,6 +45,14 @@ impl Instance<'_> {
         let found = found.or_else(known).or_else(answering)?;
         self.state.process = Some(found);
         Some(found)
+    }
+
+    /// Has the daemon run the monitor as soon as the server ends. Otherwise the next regular one finds that.
+    pub(super) fn name_process(&self) {
+        let file = Process::file_for(&self.call.scratch_dir, &self.call.id);
+        if scratch::read::<Option<Process>>(&file) != self.state.process {
+            scratch::write(&file, &self.state.process).unwrap_or_else(|text| eprintln!("{text}"));
+        }
     }
 
     /// Starts the server. A copy may go on loading its data afterwards, because a failover would have to wait for its start.

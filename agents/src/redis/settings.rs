@@ -7,12 +7,13 @@ use super::{
 use crate::{call::Call, programs::Owner};
 use std::path::{Path, PathBuf};
 
-/// The usual places of the server, each with its user, and of the configuration. The first that exists counts.
+/// The usual places of the server, each with its user.
 const SERVERS: [(&str, &str); 2] = [
     ("/usr/bin/redis-server", "redis"),
     ("/usr/bin/valkey-server", "valkey"),
 ];
-const CONFIGS: [&str; 3] = [
+/// The usual places of the configuration. The first that exists counts.
+pub const USUAL_CONFIGS: [&str; 3] = [
     "/etc/redis.conf",
     "/etc/redis/redis.conf",
     "/etc/valkey/valkey.conf",
@@ -66,12 +67,14 @@ impl Settings {
 
     pub(super) fn on_this_node<'p>(parameter: impl Fn(&str) -> Option<&'p str>) -> Self {
         let parameter = |name: &str| Some(parameter(name)?.trim()).filter(|it| !it.is_empty());
-        let usual = CONFIGS.into_iter().find(|file| Path::new(file).is_file());
-        let config = Path::new(parameter("config").or(usual).unwrap_or(CONFIGS[1]));
-        let installed = SERVERS
+        let usual = USUAL_CONFIGS
             .into_iter()
-            .find(|(file, _)| Path::new(file).is_file());
-        let (program, user) = installed.unwrap_or(SERVERS[0]);
+            .find(|file| Path::new(file).is_file());
+        let config = Path::new(parameter("config").or(usual).unwrap_or(USUAL_CONFIGS[1]));
+        let (program, user) = usual_server(
+            |file| Path::new(file).is_file(),
+            |user| Owner::named(user).is_ok(),
+        );
         let owner = Owner::named(parameter("user").unwrap_or(user));
         let given_folder = PathBuf::from(parameter("rundir").unwrap_or("/var/run/redis"));
         let folder = resolved(&given_folder);
@@ -172,6 +175,18 @@ impl Settings {
     }
 }
 
+/// The program and the user that a node has. Valkey may come with a link `redis-server`, but without a user of that name.
+fn usual_server(
+    has_file: impl Fn(&str) -> bool,
+    has_user: impl Fn(&str) -> bool,
+) -> (&'static str, &'static str) {
+    let first = |fits: &dyn Fn(&(&str, &str)) -> bool| SERVERS.into_iter().find(|it| fits(it));
+    first(&|(file, user)| has_file(file) && has_user(user)).unwrap_or_else(|| {
+        let (program, user) = first(&|it| has_file(it.0)).unwrap_or(SERVERS[0]);
+        (program, first(&|it| has_user(it.1)).map_or(user, |it| it.1))
+    })
+}
+
 /// A path without links, as far as it exists.
 pub(super) fn resolved(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| {
@@ -218,6 +233,22 @@ mod tests {
         std::os::unix::fs::symlink("lost", folder.path().join("c.conf")).unwrap();
         let settings = server(&[], &format!("include {}/*.conf", folder.path().display()));
         assert_eq!(settings.port, 6380);
+    }
+
+    #[test]
+    fn a_link_to_valkey_does_not_need_the_user_of_redis() {
+        let of = |files: &str, users: &str| {
+            let is_there = |file: &str| {
+                files
+                    .split(' ')
+                    .any(|it| file == format!("/usr/bin/{it}-server"))
+            };
+            usual_server(is_there, |user| users.contains(user))
+        };
+        assert_eq!(of("redis valkey", "valkey"), SERVERS[1]);
+        assert_eq!(of("redis valkey", "redis valkey"), SERVERS[0]);
+        assert_eq!(of("valkey", ""), SERVERS[1]);
+        assert_eq!(of("", "valkey").1, "valkey", "the program is elsewhere");
     }
 
     #[test]

@@ -22,13 +22,17 @@ const LOOK: Duration = Duration::from_millis(250);
 impl Instance<'_> {
     /// Asks the server. One that is busy has most of the action's time, and one that does nothing has the `hang_timeout`.
     pub(super) fn look(&mut self, server: Process) -> Result<Info, Trouble> {
+        if self.is_given_up(server) && !self.call.is_recurring() {
+            return Err(Trouble::Late);
+        }
         let activity = || Activity::of(server.id());
         // An earlier action may have given the server up, or found it standing still.
         let still_hangs = self
             .state
             .silence
             .is_some_and(|it| it.has_heir || Activity::stands_still(it.activity, activity()));
-        let (mut question, mut before, mut still) = (self.client.begin(&[]), None, Duration::ZERO);
+        let (mut before, mut still) = self.unanswered.take().unwrap_or_default();
+        let mut question = self.client.begin(&[]);
         for looks in 1.. {
             match self.client.info_from(&question, Instant::now() + LOOK) {
                 Err(Trouble::Late) => {}
@@ -57,6 +61,13 @@ impl Instance<'_> {
         Err(Trouble::Late)
     }
 
+    /// Whether a monitor has failed the server in favour of another copy, and it has done nothing since.
+    fn is_given_up(&self, server: Process) -> bool {
+        self.state.silence.is_some_and(|it| {
+            it.has_heir && Activity::stands_still(it.activity, Activity::of(server.id()))
+        })
+    }
+
     /// The result of a monitor for a silent server.
     pub(super) fn verdict(&mut self) -> Failure {
         let is_primary = self.is_taken_for_primary();
@@ -72,6 +83,10 @@ impl Instance<'_> {
     /// Asks the server to shut down. Kills it if it hangs or refuses, and another copy has the data. Returns whether it has ended by
     /// itself.
     pub(super) fn end(&mut self, server: Process) -> Result<bool, String> {
+        // The failover waits, and such a server would not heed a request.
+        if self.is_given_up(server) && self.is_dispensable() && kill(server)? {
+            return Ok(false);
+        }
         let patience = match self.state.silence {
             Some(_) => self.hang_timeout / 2,
             // It waits 10 s for replicas that lack writes.
@@ -97,17 +112,9 @@ impl Instance<'_> {
                     && !Activity::stands_still(before, now)
                     && self.client.info(Instant::now() + LOOK).is_err()
             };
-            if Instant::now() >= kills_from && !is_saving() && self.is_dispensable() {
-                let below = process::below(server.id()).into_iter().map(|(pid, _)| pid);
-                for pid in [server.id()].into_iter().chain(below) {
-                    signal(pid, Signal::KILL);
-                }
-                if programs::wait(in_seconds(1), has_ended) {
-                    return Ok(false);
-                }
-                if programs::is_doomed(server.id()) {
-                    return Err("Redis was killed, but still waits for its disk".to_owned());
-                }
+            let is_due = Instant::now() >= kills_from && !is_saving();
+            if is_due && self.is_dispensable() && kill(server)? {
+                return Ok(false);
             }
             before = now;
             thread::sleep(MOMENT);
@@ -128,5 +135,18 @@ impl Instance<'_> {
         others
             .values()
             .any(|copy| copy.state.is_current() || has_heir && copy.state != State::Copying)
+    }
+}
+
+/// Kills the server and its children. Returns whether it has ended within a second.
+fn kill(server: Process) -> Result<bool, String> {
+    let below = process::below(server.id()).into_iter().map(|(pid, _)| pid);
+    for pid in [server.id()].into_iter().chain(below) {
+        signal(pid, Signal::KILL);
+    }
+    let has_ended = programs::wait(in_seconds(1), || !server.is_alive());
+    match !has_ended && programs::is_doomed(server.id()) {
+        true => Err("Redis was killed, but still waits for its disk".to_owned()),
+        false => Ok(has_ended),
     }
 }

@@ -3,7 +3,10 @@
 use crate::{Group, MARK_VARIABLE, procfs, supervise::PidFd};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 /// One process. It is never confused with a later one that has the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -26,6 +29,20 @@ impl Process {
     /// Returns whether any of its threads still exists.
     pub fn is_alive(self) -> bool {
         Self::with_id(self.pid) == Some(self)
+    }
+
+    /// Waits until it has ended. On a kernel that cannot tell that, this never returns for one that is alive.
+    pub async fn ended(self) {
+        match (PidFd::open(self.pid), self.is_alive()) {
+            (_, false) => {}
+            (Ok(handle), true) => handle.ended().await,
+            (Err(_), true) => std::future::pending().await,
+        }
+    }
+
+    /// Returns the file in which an agent names the server of a resource for the daemon, as JSON.
+    pub fn file_for(scratch_dir: &Path, resource: &str) -> PathBuf {
+        scratch_dir.join(format!("{resource}.process"))
     }
 
     /// Sends SIGTERM, and SIGKILL if the process is still alive after `grace`. It may outlive that too.

@@ -182,6 +182,10 @@ fn named(c: &mut Cluster, rsc: RscIx, node: NodeIx, why: &str) -> Reason {
             Some(found) => pause(c, node, found),
             None => Reason::new(Why::FailureBan, "it has failed there").about(node_name),
         },
+        crate::place::repeated_failures::GIVES_WAY => {
+            let text = "it has failed there, and starts again once another copy is promoted";
+            Reason::new(Why::FailureBan, text).about(node_name)
+        }
         _ if why == resource::MOVE_AFTER_FAILURES.name => {
             let text = format!("{why}: {} keeps failing on another node", base(c, rsc));
             Reason::new(Why::Other, text).id(why)

@@ -47,6 +47,19 @@ pub(crate) fn add_scores(c: &mut Cluster, clone: RscIx) {
     }
 }
 
+/// Whether an instance may stay on its node, has a promotion score there, and no location keeps it from the promoted role.
+pub(super) fn is_candidate(c: &Cluster, clone: RscIx, instance: RscIx, node: NodeIx) -> bool {
+    let locations = [clone, instance].map(|it| &c.rscs[it].locations);
+    let locations = locations.into_iter().flatten().map(|ix| &c.locations[*ix]);
+    let of_role = locations.filter(|it| it.role == Role::Promoted);
+    let scores = of_role.flat_map(|it| &it.nodes).filter(|it| it.0 == node);
+    let total = |own| scores.fold(own, |sum, it| score::add(sum, it.1));
+    let is_wanted = matches!(c.rscs[instance].next_role, Role::Unknown | Role::Promoted);
+    is_wanted
+        && c.can_run(node)
+        && promotion_score(c, instance, node).is_some_and(|own| total(own) > 0)
+}
+
 /// Returns the promotion score that an agent set for an instance on a node, if it applies.
 fn promotion_score(c: &Cluster, rsc: RscIx, node: NodeIx) -> Option<i32> {
     if c.rscs[rsc].kind == Kind::Group {

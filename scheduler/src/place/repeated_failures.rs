@@ -1,23 +1,54 @@
 //! `move-after-failures`: a resource that keeps failing on a node prefers the other nodes.
 //!
-//! Unlike `migration-threshold`, it bans no node, so a resource that fails everywhere is still restarted.
+//! Unlike `migration-threshold`, it bans no node, so a resource that fails everywhere is still restarted. A copy of a database
+//! that has failed stays stopped while another takes over, because a promotion would wait for its start.
 
-use cib::options::resource::MOVE_AFTER_FAILURES;
+use cib::{agents::Capability, options::resource::MOVE_AFTER_FAILURES};
 
 use crate::{
     ledger::scores::add_node_score,
-    model::{Cluster, Kind, NodeIx, RscIx},
+    model::{Cluster, Kind, NodeIx, Role, RscIx},
+    place::promotion,
     read::failures,
+    value::score::INFINITY,
 };
 
 /// More than any usual stickiness or preference, and less than the `INFINITY` with which a person pins a resource.
 const SCORE: i32 = 100_000;
+
+/// Why a copy is not started yet.
+pub(crate) const GIVES_WAY: &str = "__gives_way__";
 
 /// Adds the scores for a primitive, or for the members of a group. The instances of a clone have nowhere to go.
 pub(super) fn apply(c: &mut Cluster, top: RscIx) {
     if matches!(c.rscs[top].kind, Kind::Primitive | Kind::Group) {
         for rsc in c.primitives(top) {
             apply_to(c, top, rsc);
+        }
+    } else if c.rscs[top].traits.promotable && c.instances_have(top, Capability::ReportsCopies) {
+        give_way(c, top);
+    }
+}
+
+/// Keeps the copies that have failed stopped, as long as there is no primary and another copy can become one.
+fn give_way(c: &mut Cluster, clone: RscIx) {
+    let instances = c.rscs[clone].children.clone();
+    let sound = instances.iter().filter(|it| !c.rscs[**it].has_failed());
+    let sound = sound.flat_map(|it| c.rscs[*it].running_on.iter().map(|node| (*it, *node)));
+    let sound = Vec::from_iter(sound.filter(|(_, node)| c.clean_online(*node)));
+    let has_primary = sound.iter().any(|it| c.rscs[it.0].role == Role::Promoted);
+    let is_heir = |(it, node): &(RscIx, NodeIx)| promotion::is_candidate(c, clone, *it, *node);
+    let Some(&(heir, _)) = sound.iter().find(|it| !has_primary && is_heir(it)) else {
+        return;
+    };
+    let limit = MOVE_AFTER_FAILURES.score(&c.rscs[heir].meta);
+    for node in c.nodes.indices() {
+        if limit > 0
+            && sound.iter().all(|it| it.1 != node)
+            && !instances.iter().any(|it| c.rscs[*it].ignored_failure)
+            && failures::count(c, heir, node, true).count >= limit
+        {
+            add_node_score(c, clone, Some(node), -INFINITY, GIVES_WAY);
         }
     }
 }

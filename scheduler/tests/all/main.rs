@@ -8,6 +8,7 @@ mod detached;
 mod explained;
 mod generated;
 mod generator;
+mod handovers;
 mod heard;
 mod local_time;
 mod mutated;

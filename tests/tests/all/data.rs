@@ -9,6 +9,7 @@ mod postgresql;
 mod redis_copies;
 mod redis_days;
 mod redis_upgrade;
+mod redis_waits;
 
 use crate::checks::assert_noticed;
 use std::{ops::RangeInclusive, path::Path, time::Duration};

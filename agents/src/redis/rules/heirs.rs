@@ -83,6 +83,7 @@ impl Record {
             system: lineage,
             position: 0,
             is_sealed: false,
+            is_volatile: self.is_volatile && self.primary == primary,
             ..self.clone()
         }
     }
@@ -135,6 +136,8 @@ impl Scene {
             .begun(me, now_ms)
             .with_standbys(&complete.unwrap_or_default() & &live);
         new.timeline += 1;
+        // The primary says that once it serves.
+        new.is_volatile = false;
         new.note_history(position);
         new.at(now_ms)
     }
@@ -185,7 +188,8 @@ impl Scene {
             self.those(|_, it| it.has_keys),
         );
         let Some(last) = self.copies.get(&record.primary) else {
-            if self.waits_for_last && !record.primary.is_empty() {
+            // The cluster promotes nothing while that server may still run, and its data ends with it.
+            if self.waits_for_last && !record.primary.is_empty() && !record.is_volatile {
                 return Err(Obstacle::LastPrimaryIsAway);
             }
             // A snapshot without keys or a position is what an emptied replica saves.
@@ -194,7 +198,11 @@ impl Scene {
             };
             let present = self.those(|node, it| self.is_recorded(node) && !is_hollow(node, it));
             let filled = &present & &holders;
-            return Ok(if filled.is_empty() { present } else { filled });
+            return Ok(match () {
+                () if !filled.is_empty() => filled,
+                () if !record.is_volatile => present,
+                () => self.best_remains(present, &holders)?,
+            });
         };
         let is_true = last.is_remembered && self.is_credible(&record.primary);
         if is_true || is_new && (last.has_keys || holders.is_empty()) {
@@ -218,6 +226,23 @@ impl Scene {
         }
         let best = self.last_written(&kept).or(self.last_written(&holders));
         Ok(best.map_or(alone, |node| Nodes::from([node])))
+    }
+
+    /// The copies that count if the data has ended with a primary that kept none, and none of its `present` replicas has any.
+    fn best_remains(&self, present: Nodes, holders: &Nodes) -> Result<Nodes, Obstacle> {
+        let mut absent = self.record.standbys.iter();
+        let absent = absent.find(|it| !self.copies.contains_key(*it));
+        // The replicas are taken to have the same settings.
+        let are_saved = self.copies.values().any(|it| it.is_saved);
+        match (
+            absent.filter(|_| are_saved && self.waits_for_last),
+            self.last_written(holders),
+        ) {
+            (Some(node), _) => Err(Obstacle::ReplicaIsAway(node.clone())),
+            (None, Some(node)) => Ok(Nodes::from([node])),
+            (None, None) if present.is_empty() => Ok(self.those(|_, _| true)),
+            (None, None) => Ok(present),
+        }
     }
 
     /// Whether a copy has keys, or has a log or a position which shows that it rightly has none.

@@ -28,7 +28,7 @@ impl Local {
     /// Passes a change on this host to the part that it concerns.
     pub(crate) fn notice(&mut self, event: HostEvent) {
         match event {
-            HostEvent::UnitEnded { resource } => {
+            HostEvent::UnitEnded { resource } | HostEvent::ProcessEnded(resource) => {
                 let now_ms = self.facts.ms();
                 self.facts.executor.unit_ended(now_ms, &resource);
             }

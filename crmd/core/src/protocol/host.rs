@@ -22,4 +22,6 @@ pub enum HostEvent {
     LogIsWritable(bool),
     /// These addresses are gone from their interfaces.
     AddressesRemoved(BTreeSet<IpAddr>),
+    /// The process that the agent of this resource has named as its server has ended.
+    ProcessEnded(String),
 }

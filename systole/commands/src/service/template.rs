@@ -277,7 +277,7 @@ impl Maker<'_> {
     /// Failures expire, or a passing fault on each node would leave a service with no node. They last until the last node has
     /// had its turn, or two nodes on which the start hangs could hand the service back and forth.
     fn failure_timeout_s(&self, resource: &Element) -> u64 {
-        // One crash bars Redis from a node, which may be the only one with its data.
+        // A failed start bars Redis from a node, which may be the only one with its data.
         if self.template == Template::Redis && resource.name() == "clone" {
             return FAILURE_TIMEOUT_S;
         }

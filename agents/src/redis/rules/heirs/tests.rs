@@ -244,3 +244,39 @@ fn a_new_service_begins_with_a_copy_that_has_data() {
     assert_eq!(heirs(wiped()), Ok(nodes("a b")));
     assert_eq!(heirs(logged()), Ok(nodes("b")));
 }
+
+#[test]
+fn nobody_waits_for_a_primary_that_has_kept_nothing_on_its_disk() {
+    let after_cache = |copies: &[(&str, Copy)]| {
+        let mut scene = scene(copies);
+        assert_eq!(scene.heirs(), Err(LastPrimaryIsAway));
+        scene.record.is_volatile = true;
+        scene.heirs()
+    };
+    let empty = Copy::default;
+    assert_eq!(
+        after_cache(&[("b", empty()), ("c", empty())]),
+        Ok(nodes("b"))
+    );
+    assert_eq!(after_cache(&[("c", empty())]), Ok(nodes("c")));
+    assert_eq!(
+        after_cache(&[("b", empty()), ("c", live(9))]),
+        Ok(nodes("c"))
+    );
+    assert_eq!(
+        after_cache(&[("b", logged()), ("c", live(9))]),
+        Ok(nodes("b"))
+    );
+    assert_eq!(
+        after_cache(&[("c", logged())]),
+        Err(ReplicaIsAway("b".to_owned()))
+    );
+}
+
+#[test]
+fn only_the_primary_itself_says_that_it_keeps_nothing() {
+    let mut scene = scene(&[("b", live(50))]);
+    scene.record.is_volatile = true;
+    assert!(!scene.claim("b", &at("h", 50).unwrap(), 1).is_volatile);
+    assert!(!scene.record.begun("b", 1).is_volatile);
+}

@@ -2,20 +2,24 @@
 
 use super::{Made, Maker, Part};
 use crate::configuration as config;
-use cib::options::resource::MIGRATION_THRESHOLD;
+use cib::options::resource::{MIGRATION_THRESHOLD, MOVE_AFTER_FAILURES};
 use ocf_agents::redis;
+use std::path::Path;
 
 /// The parameter with which only the last primary is promoted once all copies have stopped.
 pub(in crate::service) const WAIT_FOR_LAST_PRIMARY: &str = "wait_last_known_master";
 /// A replica takes over at once, without waiting for a killed primary to load its data again.
+const GIVES_WAY: (&str, &str) = (MOVE_AFTER_FAILURES.name, "1");
+/// Up to release 0.5.0, a crash barred the node instead, even if no other had a copy. Debian's agent needs that.
 const NO_RESTART_IN_PLACE: (&str, &str) = (MIGRATION_THRESHOLD.name, "1");
-/// A crash, and a replica that no longer follows, are noticed by the next monitor of the primary.
+const DEBIANS_CONFIG: &str = "/etc/redis/redis.conf";
+/// A hang, and a replica that no longer follows, are noticed by the next monitor of the primary.
 const INTERVALS: [&str; 2] = ["2s", "1s"];
 /// A failover waits for the notifications.
 const REDIS_NOTIFY_S: u64 = 10;
 
 pub(super) fn make(maker: &Maker<'_>) -> Made {
-    let resources = maker.replicated(&maker.redis(), maker.addresses(), &[NO_RESTART_IN_PLACE]);
+    let resources = maker.replicated(&maker.redis(), maker.addresses(), &[maker.after_crash()]);
     let mut constraints = maker.for_each_address(|id| [maker.with_primary(id)]);
     constraints.push(maker.on_members());
     (resources, constraints)
@@ -34,10 +38,33 @@ impl Maker<'_> {
             ..Part::new("server", agent)
         };
         server
-            .with("config", self.config_or("/etc/redis/redis.conf"))
+            .with("config", self.config_or(self.usual_config()))
             .with(WAIT_FOR_LAST_PRIMARY, "true")
             .with_any("rundir", self.redis_folder().as_deref())
             .with_all(self.wish)
+    }
+
+    /// A service that exists keeps what it has.
+    fn after_crash(&self) -> (&'static str, &'static str) {
+        let mut tops = config::section(self.document, "resources");
+        let existing = tops.find(|it| it.id() == Some(self.name));
+        match existing.is_some_and(|it| config::meta(it, GIVES_WAY.0).is_none()) {
+            true => NO_RESTART_IN_PLACE,
+            false => GIVES_WAY,
+        }
+    }
+
+    /// The usual file that this node has. Earlier releases always took Debian's.
+    fn usual_config(&self) -> &'static str {
+        let own = self
+            .existing_server()
+            .and_then(|it| config::parameter(it, "config"));
+        let mut all = [DEBIANS_CONFIG].into_iter().chain(redis::USUAL_CONFIGS);
+        let found = match own {
+            Some(own) if own == DEBIANS_CONFIG => None,
+            _ => all.find(|file| Path::new(file).is_file()),
+        };
+        found.unwrap_or(DEBIANS_CONFIG)
     }
 
     /// The folder for the socket and the pid file of a Redis that is not the first. A service that exists keeps what it has.

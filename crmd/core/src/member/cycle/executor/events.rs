@@ -72,7 +72,7 @@ fn uses_link(action: &AgentAction) -> bool {
 }
 
 impl Executor {
-    /// Has a resource monitored, because its unit has ended. After a stop, there is no monitor.
+    /// Has a resource monitored, because its unit or its server has ended. After a stop, there is no monitor.
     pub(crate) fn unit_ended(&mut self, now_ms: u64, resource: &str) {
         self.monitor_early(now_ms, resource);
     }

@@ -1,0 +1,74 @@
+//! Tests that Redis waits for nothing needless. Each test makes the needless wait endless.
+
+use super::{NEEDED_BY_REDIS, Redis, SNAPSHOTS, Site, WAIT};
+use tests::cluster::{NODES, other};
+
+/// No failure expires during a test.
+const NO_TIMERS: &str = "--meta failure-timeout=1h";
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_successor_does_not_wait_for_a_snapshot_and_the_only_copy_not_for_a_timer() {
+    let Some(redis) = Redis::up("Redis that saves slowly", SNAPSHOTS, NO_TIMERS) else {
+        return;
+    };
+    let (site, cluster, first) = (&redis.0, &redis.0.cluster, redis.0.primary());
+    redis.write(1..=100, 2);
+    // The snapshot is written to this file first, and waits for a reader.
+    let pipe = "/run/node/redis/temp-$(cat /run/redis/redis-server.pid).rdb";
+    let pipe = cluster.on(first, &format!("mkfifo -m 666 {pipe} && echo {pipe}"));
+    cluster.run(&format!("crm_standby -N {first} -v on"));
+    WAIT.until("the address has moved", || site.primary() != first);
+    assert_eq!(redis.count(), 100);
+    let snapshot = format!("pipe={}; cat $pipe | head -c 5", pipe.trim());
+    assert_eq!(cluster.on(first, &snapshot), "REDIS");
+
+    let second = site.primary();
+    let third = NODES.into_iter().find(|it| ![first, second].contains(it));
+    let monitor = r#"<op id="db-server-monitor-1s" interval="1h"/>"#;
+    cluster.run(&format!(
+        "crm_standby -N {} -v on && cibadmin --modify --xml-text '{monitor}' && crm_resource --wait",
+        third.unwrap()
+    ));
+    redis.ask("save");
+    redis.kill_process();
+    assert_eq!((redis.count(), site.primary()), (100, second));
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_failover_needs_no_name_service_and_takes_the_login_that_can_do_it() {
+    let Some(cluster) = Site::empty("Redis without names", NEEDED_BY_REDIS) else {
+        return;
+    };
+    let users = "user admin on >boss ~* &* +@all\nmasteruser admin\nmasterauth boss";
+    let redis = Redis::on(cluster, users, "");
+    let (site, first) = (&redis.0, redis.0.primary());
+    let restrict = |node, user: &str, sign| {
+        let admin = "redis-cli --no-auth-warning --user admin --pass boss";
+        site.cluster.on(
+            node,
+            &format!("{admin} acl setuser {user} {sign}slaveof {sign}replicaof"),
+        );
+    };
+    for node in NODES {
+        restrict(node, "default", '-');
+        site.cluster.on(
+            node,
+            "echo 'hosts: files' >/run/only-files && mount --bind /run/only-files /etc/nsswitch.conf",
+        );
+    }
+    let (replica, status) = (other(first), || site.status(first));
+    restrict(replica, "admin", '-');
+    let lacks = format!("on {replica} has no login that could do a failover");
+    WAIT.until_or_show(&lacks, || status().contains(&lacks), status);
+    restrict(replica, "admin", '+');
+
+    site.cluster
+        .run("echo '127.0.0.1 localhost' >/run/lab/hosts");
+    redis.write(1..=100, 2);
+    redis.kill_process();
+    assert_eq!(redis.count(), 100);
+    redis.wait_for_replicas(2);
+    assert_ne!(site.primary(), first);
+}
