@@ -80,7 +80,7 @@ fn is_heard(address: IpAddr, bound: &[IpAddr]) -> bool {
 }
 
 /// The addresses at which something listens on a port. The kernel lists them before the connections, of which there may be many.
-fn bound(port: u16) -> Option<Vec<IpAddr>> {
+pub(crate) fn bound(port: u16) -> Option<Vec<IpAddr>> {
     let tables = ["tcp", "tcp6"].map(|name| File::open(format!("/proc/net/{name}")).ok());
     tables[0].as_ref()?;
     let sockets = tables.into_iter().flatten().flat_map(|table| {

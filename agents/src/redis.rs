@@ -6,6 +6,7 @@
 //!
 //! All decisions are pure functions in `rules`. The agent must never kill a server that has the only current copy.
 
+mod adoption;
 pub(crate) mod client;
 mod config;
 mod includes;
@@ -23,7 +24,12 @@ mod silence;
 mod state;
 mod ways;
 
-pub use self::{config::directives, persistence::Persistence, settings::USUAL_CONFIGS};
+pub use self::{
+    adoption::{ADOPTS, Running},
+    config::directives,
+    persistence::Persistence,
+    settings::USUAL_CONFIGS,
+};
 use crate::call::{Call, Failure};
 use instance::Instance;
 use ocf_runner::OcfCode;
@@ -53,6 +59,9 @@ pub fn is_volatile(report: &crmd_core::copies::Report) -> bool {
 pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
     let mut instance = Instance::of(call);
     let is_known = ["start", "stop", "monitor", "promote", "demote", "notify"].contains(&action);
+    if is_known {
+        instance.find_adopted();
+    }
     if let Some(other) = is_known.then(|| instance.occupant()).flatten() {
         return instance.keep_off(action, &other);
     }

@@ -3,11 +3,11 @@
 use super::{
     config::{Config, Login},
     info::Info,
-    settings::Settings,
+    settings::{Settings, USUAL_PORT},
 };
 use ::redis::{
-    Cmd, Connection, ConnectionAddr, IntoConnectionInfo as _, RedisConnectionInfo, RedisError,
-    Value,
+    Cmd, Connection, ConnectionAddr, FromRedisValue, IntoConnectionInfo as _, RedisConnectionInfo,
+    RedisError, Value,
 };
 use std::{
     cell::RefCell,
@@ -94,6 +94,25 @@ impl Client {
         }
     }
 
+    /// A client of a server on this node that has only what its configuration gives it.
+    pub(super) fn as_configured(&self, settings: &Settings) -> Self {
+        let value = |name| self.config.value(name).filter(|it| !it.is_empty());
+        let host = match value("bind").map(|it| it.trim_start_matches('-')) {
+            None | Some("*" | "0.0.0.0") => "127.0.0.1",
+            Some("::*" | "::") => "::1",
+            Some(first) => first,
+        };
+        let port = value("port").and_then(|it| it.parse().ok());
+        let place = match (port.unwrap_or(USUAL_PORT), value("unixsocket")) {
+            (0, Some(socket)) => ConnectionAddr::Unix(settings.data.join(socket)),
+            (port, _) => ConnectionAddr::Tcp(host.to_owned(), port),
+        };
+        Self {
+            place,
+            ..self.clone()
+        }
+    }
+
     /// The login that has worked last, or else the most likely one.
     pub(super) fn login(&self) -> Option<Login> {
         self.logins.borrow().first().cloned()
@@ -113,6 +132,16 @@ impl Client {
     /// Runs commands in one connection, up to the first that is refused.
     pub(super) fn run(&self, commands: &[&[&str]], until: Instant) -> Result<(), Trouble> {
         self.wait(&self.begin(commands), until).map(drop)
+    }
+
+    /// Runs a command, and returns its answer.
+    pub(super) fn ask<T: FromRedisValue>(
+        &self,
+        command: &[&str],
+        until: Instant,
+    ) -> Result<T, Trouble> {
+        let value = self.wait(&self.begin(&[command]), until)?;
+        ::redis::from_redis_value(value).map_err(|error| Trouble::Refused(error.to_string()))
     }
 
     /// Has the server follow this host and port, or `no one`.

@@ -119,7 +119,7 @@ impl Instance<'_> {
 }
 
 /// The process with this id, unless that is another program by now.
-fn server(settings: &Settings, pid: i32) -> Option<Process> {
+pub(super) fn server(settings: &Settings, pid: i32) -> Option<Process> {
     let program = settings.program.file_name()?;
     let expected = program.as_encoded_bytes().iter().take(NAME_BYTES);
     let name = fs::read(format!("/proc/{pid}/comm")).ok()?;

@@ -18,7 +18,7 @@ pub const USUAL_CONFIGS: [&str; 3] = [
     "/etc/redis/redis.conf",
     "/etc/valkey/valkey.conf",
 ];
-const USUAL_PORT: u16 = 6379;
+pub(super) const USUAL_PORT: u16 = 6379;
 
 /// Where a server keeps its files, and how the copies reach each other.
 #[derive(Clone, Debug)]
@@ -39,7 +39,7 @@ pub(crate) struct Settings {
     /// The port at which replicas call the primary.
     port: u16,
     /// The port at which this server takes replicas.
-    own_port: u16,
+    pub(super) own_port: u16,
     /// The folder with the data.
     pub(super) data: PathBuf,
     pub(super) snapshot: PathBuf,

@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 pub(super) struct State {
     /// The server, in case its pid file gets lost.
     pub(super) process: Option<Process>,
+    /// The agent has not started it, so it lacks the agent's socket.
+    pub(super) is_adopted: bool,
     /// The login that has worked last.
     pub(super) login: Option<Login>,
     /// The run id of a server that has been the record's primary.

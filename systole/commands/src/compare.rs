@@ -1,5 +1,6 @@
 //! `systole compare`: finds what the resources need and is missing or different on some node, before a failover does.
 
+pub(crate) mod adoption;
 mod databases;
 mod durability;
 pub(crate) mod findings;

@@ -6,6 +6,7 @@
 mod clients;
 mod guards;
 mod postgresql;
+mod redis_adoption;
 mod redis_copies;
 mod redis_days;
 mod redis_upgrade;

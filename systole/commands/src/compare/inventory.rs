@@ -1,6 +1,7 @@
 //! Lists what resources need on this node, and the state in which each thing is found.
 
 use super::{
+    adoption::Server,
     databases::Database,
     durability,
     machine::{self, Unit},
@@ -16,7 +17,7 @@ use client::{agents, time};
 use diagnosis::{triggers, verification::data_loss};
 use ocf_agents::{
     postgresql::{self, Control},
-    redis::Persistence,
+    redis::{self, Persistence, Running},
 };
 use ocf_runner::{Action, Agent, Runner};
 use scheduler::{
@@ -53,6 +54,12 @@ pub(super) struct Inventory {
     /// The data for new PostgreSQL services.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) databases: Vec<Database>,
+    /// The server of a new Redis service, if that already runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) server: Option<Server>,
+    /// That service has data on this node's disk, and no server that is in use.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_redis_data: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -124,10 +131,15 @@ impl Inventory {
     pub(super) fn of_new(document: &Element, node: &str, new: &Element) -> Self {
         let needs = Need::all(document, node);
         let mut taker = Taker::new(&needs);
-        let mut databases = Vec::new();
+        let (mut databases, mut server) = (Vec::new(), None);
         for need in needs.iter().filter(|need| new.find_id(&need.id).is_some()) {
             taker.resource(need);
-            taker.not_running(need);
+            let running = taker.running_redis(need, &needs);
+            let is_adopted = running.as_ref().is_some_and(|it| it.is_in_use);
+            if !is_adopted {
+                taker.not_running(need);
+            }
+            server = server.or(running);
             let database = need.database(new, node).unwrap_or_else(|why| {
                 taker.cannot_check(need, "the data", &why);
                 None
@@ -139,6 +151,7 @@ impl Inventory {
             databases.extend(database);
             if need.is_redis()
                 && need.is_promotable
+                && !is_adopted
                 && let Err(why) = taker.redis_data(need, document, node)
             {
                 taker.cannot_check(need, "the data", &why);
@@ -148,6 +161,7 @@ impl Inventory {
         taker.triggers(document);
         Self {
             databases,
+            server,
             ..taker.finish()
         }
     }
@@ -157,6 +171,7 @@ impl Inventory {
         let mut own = self.items.iter().filter(|item| item.resources.contains(id));
         own.any(|item| item.kind == Kind::Database || item.required && item.state.is_none())
             || !self.databases.is_empty()
+            || self.server.is_some()
             || self.remarks.iter().any(|remark| remark.fails)
     }
 }
@@ -361,6 +376,7 @@ struct Taker {
     /// Files whose packages matter, with the resources that need them.
     packaged: BTreeMap<PathBuf, BTreeSet<String>>,
     items: BTreeMap<(Kind, String), Item>,
+    has_redis_data: bool,
     remarks: BTreeSet<Remark>,
 }
 
@@ -374,6 +390,7 @@ impl Taker {
             defaults: BTreeMap::new(),
             packaged: BTreeMap::new(),
             items: BTreeMap::new(),
+            has_redis_data: false,
             remarks: BTreeSet::new(),
         }
     }
@@ -390,6 +407,8 @@ impl Taker {
             items: self.items.into_values().collect(),
             remarks: self.remarks,
             databases: Vec::new(),
+            server: None,
+            has_redis_data: self.has_redis_data,
         }
     }
 
@@ -710,6 +729,86 @@ impl Taker {
         })
     }
 
+    /// Returns the server of a new replicated Redis if that already runs, and notes what keeps the cluster from taking it over.
+    fn running_redis(&mut self, need: &Need, all: &[Need]) -> Option<Server> {
+        if need.agent != redis::AGENT || !need.is_promotable {
+            return None;
+        }
+        let found = Running::of(&need.parameters);
+        let found = found.map_err(|why| self.cannot_check(need, "the data", &why));
+        let running = found.ok()??;
+        let is_of_other = |file: &PathBuf| {
+            let configs = all.iter().filter_map(|it| it.paths.get("config"));
+            configs
+                .flat_map(|it| it.canonicalize())
+                .any(|it| it == *file)
+        };
+        // The agent objects to the port of another resource.
+        if running.other_config.as_ref().is_some_and(is_of_other) {
+            return None;
+        }
+        if running.is_in_use {
+            let obstacles = self.obstacles_to_adoption(&running).into_iter();
+            self.remarks.extend(obstacles.map(|(what, next)| Remark {
+                fails: true,
+                what,
+                next,
+            }));
+        }
+        Some(Server {
+            resource: need.id.clone(),
+            run_id: running.run_id,
+            is_primary: running.is_primary,
+            is_linked: running.is_linked,
+            is_in_use: running.is_in_use,
+            history: running.history,
+        })
+    }
+
+    /// Each with its remedy.
+    fn obstacles_to_adoption(&self, running: &Running) -> Vec<(String, String)> {
+        let sentinel = match &running.has_sentinel {
+            Ok(false) => None,
+            Ok(true) => Some(
+                "a Sentinel still manages Redis, and would undo what the cluster does".to_owned(),
+            ),
+            Err(why) => Some(format!(
+                "it is not known whether a Sentinel manages Redis: {why}"
+            )),
+        };
+        let next = "stop and disable every Sentinel, also on other machines; Redis goes on serving";
+        let sentinel = sentinel.map(|what| (what, next.to_owned()));
+        let config = running.other_config.as_ref().map(|file| {
+            let what = format!(
+                "Redis runs with the configuration file '{}'",
+                file.display()
+            );
+            (
+                what,
+                "name that with --config, or stop that server".to_owned(),
+            )
+        });
+        let mismatch = running.mismatch.as_ref().map(|why| {
+            let next = "set that parameter with -p, or stop that server";
+            (format!("Redis is running, but {why}"), next.to_owned())
+        });
+        // A primary that systemd starts again after a crash may have lost writes, and its replicas would copy that.
+        let unit = machine::unit_of(running.pid).filter(|name| {
+            let is_its_server = |unit: &Unit| unit.restarts(running.pid);
+            self.ask_systemd(name).as_ref().is_some_and(is_its_server)
+        });
+        let unit = unit.map(|name| {
+            let next = format!(
+                "systemctl disable {name}; then give it Restart=no in its section [Service] with: systemctl edit --runtime {name}"
+            );
+            (format!("systemd would start Redis again as {name} when it ends"), next)
+        });
+        [sentinel, config, mismatch, unit]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
     /// Notes the data that a replicated Redis already has here. The first primary's data replaces that of all others, so unless the
     /// agent remembers a primary, all nodes must have the same.
     fn redis_data(&mut self, need: &Need, document: &Element, node: &str) -> Result<(), String> {
@@ -719,6 +818,7 @@ impl Taker {
         if persistence.lacks_folder {
             return Err(format!("its folder {directory} is missing"));
         }
+        self.has_redis_data |= !state.is_empty();
         match data_loss::last_primary(document, &need.id) {
             None => {
                 self.note(&need.id, Kind::Database, &directory, || Some(state));

@@ -205,14 +205,20 @@ pub(super) fn libvirt_answers(hypervisor: Option<&str>) -> bool {
     !uri.trim().is_empty()
 }
 
+/// The name of the service of systemd that a process belongs to.
+pub(super) fn unit_of(pid: i32) -> Option<String> {
+    let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
+    let mut names = groups.rsplit(['/', '\n']);
+    names.find(|it| it.ends_with(".service")).map(str::to_owned)
+}
+
 /// What systemd knows about a unit.
 pub(super) struct Unit(String);
 
 impl Unit {
     /// Returns `None` if the unit does not exist or is masked, or systemd is not running.
     pub(super) fn of(systemctl: &Path, name: &str) -> Option<Self> {
-        let wanted =
-            "--property=LoadState,ActiveState,UnitFileState,FragmentPath,DropInPaths,ExecStart";
+        let wanted = "--property=LoadState,ActiveState,UnitFileState,FragmentPath,DropInPaths,ExecStart,MainPID,Restart";
         let unit = Self(output(
             Command::new(systemctl).args(["show", wanted, "--", name]),
         ));
@@ -225,6 +231,11 @@ impl Unit {
 
     pub(super) fn is_active(&self) -> bool {
         self.property("ActiveState") == "active"
+    }
+
+    /// Whether this is its main process, which systemd starts again when it ends.
+    pub(super) fn restarts(&self, pid: i32) -> bool {
+        self.property("MainPID") == pid.to_string() && self.property("Restart") != "no"
     }
 
     pub(super) fn file(&self) -> PathBuf {
@@ -346,6 +357,12 @@ mod tests {
         for result in [data(), exports(dir.path())] {
             assert!(result.unwrap_err().contains("lost.exports"));
         }
+    }
+
+    #[test]
+    fn a_unit_restarts_only_its_main_process_and_only_if_it_is_told_to() {
+        let restarts = |policy, pid| Unit(format!("MainPID=7\nRestart={policy}\n")).restarts(pid);
+        assert!(restarts("always", 7) && !restarts("always", 8) && !restarts("no", 7));
     }
 
     #[test]

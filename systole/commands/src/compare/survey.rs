@@ -1,6 +1,7 @@
 //! Gets the inventory of every node.
 
 use super::{
+    adoption::{self, Server},
     findings::{self, Finding},
     inventory::{self, Inventory},
     legacy,
@@ -28,6 +29,8 @@ pub(crate) struct Survey {
     pub(crate) findings: Vec<Finding>,
     /// Why no node was asked, if this user may not ask them.
     pub(crate) denial: Option<Failure>,
+    /// The servers that a new service takes over, by their nodes.
+    pub(crate) adopted: BTreeMap<String, Server>,
 }
 
 /// Compares the nodes for the configured resources, or for `new` ones: a `<configuration>` that is about to be added.
@@ -44,6 +47,7 @@ pub(crate) fn ask(source: &mut Source, new: Option<&Element>) -> Result<Survey, 
                 "to check them, run this as root",
             )],
             denial: Some(denial),
+            adopted: BTreeMap::new(),
         }),
         survey => survey,
     }
@@ -76,6 +80,7 @@ fn of_all_nodes(source: &mut Source, new: Option<&Element>) -> Result<Survey, Fa
         }
     }
     let mut findings = findings::of(&answers);
+    let adopted = adopted(&answers, &mut findings);
     let silent = members.filter(|n| !answers.contains_key(&n.name));
     if let Some(new) = new {
         findings.extend(unseen_data(document, &view, new, &answers));
@@ -89,7 +94,31 @@ fn of_all_nodes(source: &mut Source, new: Option<&Element>) -> Result<Survey, Fa
         nodes: answers.into_keys().collect(),
         findings,
         denial: None,
+        adopted,
     })
+}
+
+/// Returns the servers that run, if any of them is in use, and adds what speaks against taking them over.
+fn adopted(
+    answers: &BTreeMap<String, Inventory>,
+    findings: &mut Vec<Finding>,
+) -> BTreeMap<String, Server> {
+    let servers = answers
+        .iter()
+        .filter_map(|(node, it)| Some((&**node, it.server.as_ref()?)));
+    let servers = Vec::from_iter(servers);
+    if !servers.iter().any(|it| it.1.is_in_use) {
+        return BTreeMap::new();
+    }
+    let stopped = answers
+        .iter()
+        .filter(|(_, it)| it.server.is_none() && it.has_redis_data);
+    let stopped = Vec::from_iter(stopped.map(|it| &**it.0));
+    findings.extend(adoption::findings(&servers, &stopped));
+    let own = servers
+        .into_iter()
+        .map(|(node, it)| (node.to_owned(), it.clone()));
+    own.collect()
 }
 
 /// Finds the nodes whose data a new database would replace, but which have not said what they have. A node with an earlier release

@@ -4,12 +4,12 @@ use super::{
     agents, copies,
     list::Service,
     outline, outlook, repetition,
-    settings::PARAMETERS,
+    settings::{self, PARAMETERS},
     template,
     wish::{Template, Wish},
 };
 use crate::{
-    compare::{findings::Finding, survey},
+    compare::{adoption::Server, findings::Finding, survey},
     configuration as config,
     forecast::Goal,
     order::{Manner, Order},
@@ -22,10 +22,13 @@ use cib::Element;
 use clap::Args;
 use client::{Failure, exit, source::Source, time};
 use diagnosis::explain;
-use ocf_agents::postgresql;
+use ocf_agents::{postgresql, redis};
 use scheduler::view::View;
 use serde_json::json;
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 /// Make a service from a template or from any agents, check it on every node, and start it.
 ///
@@ -77,7 +80,7 @@ impl Add {
         let progress = Progress::begin("Checking the configuration and the fencing");
         let findings = outlook::before(&mut source, &document, &future, mistakes);
         drop(progress);
-        let (mut findings, denial) = check_nodes(&mut source, findings, &new, report)?;
+        let (mut findings, denial, adopted) = check_nodes(&mut source, findings, &new, report)?;
         if findings.iter().any(|finding| finding.fails) && !self.force {
             let text = format!(
                 "{name} was not added: correct the problems above, or add it anyway with --force"
@@ -90,6 +93,12 @@ impl Add {
                 denial.text
             );
             return Err(Failure::new(denial.code, text));
+        }
+        if !adopted.is_empty() {
+            adopt(&adopted, &mut new, report)?;
+            future = document.clone();
+            config::merge(future.child_or_insert("configuration"), &new);
+            order = Order::between(&source, &document, Some(future));
         }
         if !order.is_agreed(&self.manner, Some(&format!("Add {name}?")), report)? {
             report.line(&format!("{name} was not added (--dry-run)."));
@@ -186,14 +195,41 @@ fn refuse_taken_ids(document: &Element, new: &Element) -> Result<(), Failure> {
     }
 }
 
-/// Returns all findings, and why this user may not check the nodes, if that is so.
+/// Has the agent take over these servers, which run on these nodes.
+fn adopt(
+    servers: &BTreeMap<String, Server>,
+    new: &mut Element,
+    report: &mut Report,
+) -> Result<(), Failure> {
+    let nodes = |is_primary| {
+        let meant = servers.iter().filter(|(_, it)| it.is_primary == is_primary);
+        Vec::from_iter(meant.map(|(node, _)| &**node)).join(", ")
+    };
+    let replicas = match nodes(false) {
+        none if none.is_empty() => none,
+        some => format!(", and so are its replicas on {some}"),
+    };
+    report.line(&format!(
+        "The primary that runs on {} is taken over without a restart{replicas}.",
+        nodes(true)
+    ));
+    let ids = Vec::from_iter(servers.values().map(|it| &*it.run_id)).join(" ");
+    let resource = servers.values().next().map_or("", |it| &it.resource);
+    settings::put(new, resource, PARAMETERS, redis::ADOPTS, Some(&ids))?;
+    report.set("configuration", json!(new.to_xml()));
+    Ok(())
+}
+
+/// All findings; why this user may not check the nodes, if that is so; and the servers that are to be taken over.
+type Checked = (Vec<Finding>, Option<Failure>, BTreeMap<String, Server>);
+
 fn check_nodes(
     source: &mut Source,
     mut findings: Vec<Finding>,
     new: &Element,
     report: &mut Report,
-) -> Result<(Vec<Finding>, Option<Failure>), Failure> {
-    let mut denial = None;
+) -> Result<Checked, Failure> {
+    let (mut denial, mut adopted) = (None, BTreeMap::new());
     if source.is_file() {
         report.line("No node was checked, because the configuration is a file.");
     } else {
@@ -208,11 +244,11 @@ fn check_nodes(
             report.line(&format!("Checked on {}{verdict}.", survey.nodes.join(", ")));
         }
         findings.extend(survey.findings);
-        denial = survey.denial;
+        (denial, adopted) = (survey.denial, survey.adopted);
     }
     findings.sort_by_key(|finding| !finding.fails);
     Finding::tell_all(&findings, report);
-    Ok((findings, denial))
+    Ok((findings, denial, adopted))
 }
 
 /// Returns the service once it runs and is at rest.

@@ -19,7 +19,7 @@ use cib::{
 };
 use client::Failure;
 use diagnosis::checks::is_check;
-use ocf_agents::{check::settings::RETRY_AFTER, hang};
+use ocf_agents::{check::settings::RETRY_AFTER, hang, redis};
 use std::collections::BTreeMap;
 
 /// The times that earlier releases have chosen: the type of the agent, the action, the option and its value.
@@ -40,6 +40,12 @@ const ADDED: [(Kind, &str); 9] = [
     (Kind::Parameter, RESETS),
     (Kind::Parameter, RETRY_AFTER),
     (Kind::Parameter, WAIT_FOR_LAST_PRIMARY),
+];
+
+/// These say nothing about the request.
+const PASSING: [(Kind, &str); 2] = [
+    (Kind::Meta, TARGET_ROLE.name),
+    (Kind::Parameter, redis::ADOPTS),
 ];
 
 /// Whether `document` has the service `name` as `wish` asks for it. `new` is what the template has made of that wish.
@@ -86,7 +92,7 @@ pub(super) fn is_carried_out(
         let was_chosen = |value: &&str| was_chosen(key, value, [&plain, document], name);
         let is_free = present.is_some_and(|all| all.iter().all(was_chosen))
             || is_in(&ADDED) && (present.is_none() || is_left_to_default);
-        wanted == present || is_in(&[(Kind::Meta, TARGET_ROLE.name)]) || is_free && !is_named(key)
+        wanted == present || is_in(&PASSING) || is_free && !is_named(key)
     });
     Ok(has_constraints && has_resources)
 }

@@ -1,0 +1,127 @@
+//! Finds a server that runs without the cluster, so that a new service can take it over without a restart.
+//!
+//! Such a server lacks the agent's socket. `systole service add` names it by its run id, and the agent reaches it as its configuration
+//! says until it ends. No other server is ever taken for the resource's own.
+
+use super::{
+    client::{Client, Trouble},
+    instance::Instance,
+    server,
+    settings::{self, Settings},
+};
+use crate::{listening, programs::in_seconds};
+use std::{
+    collections::BTreeMap,
+    fs,
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+};
+
+/// The parameter with the run ids of the servers that the resource takes over, separated by spaces.
+pub const ADOPTS: &str = "adopts";
+
+/// Every Sentinel subscribes to this channel on each server that it manages.
+const SENTINELS_CHANNEL: &str = "__sentinel__:hello";
+
+/// A server that runs on this node at the port of a resource.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Running {
+    /// Tells this process from any other.
+    pub run_id: String,
+    /// The id of its process.
+    pub pid: i32,
+    /// Its configuration file, if that is not the resource's.
+    pub other_config: Option<PathBuf>,
+    /// What else keeps the agent from running it as it is, in words.
+    pub mismatch: Option<String>,
+    /// It takes writes.
+    pub is_primary: bool,
+    /// It has the data of a primary, and gets its writes.
+    pub is_linked: bool,
+    /// It has data, or a part in a replication.
+    pub is_in_use: bool,
+    /// Its replication id, which it shares with its primary.
+    pub history: String,
+    /// Whether a Sentinel manages it, or why that is not known.
+    pub has_sentinel: Result<bool, String>,
+}
+
+impl Running {
+    /// Asks the server, if there is one, of the resource that has these parameters.
+    ///
+    /// # Errors
+    /// Something has that port, but does not answer the agent.
+    pub fn of(parameters: &BTreeMap<String, String>) -> Result<Option<Self>, String> {
+        let settings = Settings::on_this_node(|name| parameters.get(name).map(String::as_str));
+        let port = settings.own_port;
+        let client = Client::of(&settings, None).as_configured(&settings);
+        let info = match client.info(in_seconds(5)) {
+            Ok(info) => info,
+            Err(_) if listening::bound(port).is_some_and(|all| all.is_empty()) => return Ok(None),
+            Err(trouble) => {
+                let why = String::from(trouble);
+                return Err(format!(
+                    "a server has its port {port}, and cannot be asked ({why})"
+                ));
+            }
+        };
+        let config = settings::resolved(Path::new(&info.config_file.unwrap_or_default()));
+        let pid = info.pid.unwrap_or_default();
+        Ok(Some(Self {
+            run_id: info.run_id,
+            pid,
+            other_config: Some(config).filter(|it| *it != settings.config),
+            mismatch: mismatch(&settings, pid),
+            is_in_use: info.has_keys || !info.is_primary || !info.links.is_empty(),
+            is_primary: info.is_primary,
+            is_linked: info.is_linked,
+            history: info.position.history,
+            has_sentinel: has_sentinel(&client).map_err(String::from),
+        }))
+    }
+}
+
+fn mismatch(settings: &Settings, pid: i32) -> Option<String> {
+    let uid = fs::metadata(format!("/proc/{pid}")).map(|it| it.uid());
+    let owner = settings.owner.as_ref().map(|it| it.uid);
+    match server::server(settings, pid) {
+        None => Some(format!(
+            "its program is not {}, which the parameter bin names",
+            settings.program.display()
+        )),
+        Some(_) if uid.ok() != owner.ok() => {
+            Some("its user is not the one that the parameter user names".to_owned())
+        }
+        Some(_) => None,
+    }
+}
+
+/// A login may lack either command.
+fn has_sentinel(client: &Client) -> Result<bool, Trouble> {
+    let subscribers = client.ask(&["pubsub", "numsub", SENTINELS_CHANNEL], in_seconds(5));
+    let has_any = subscribers.map(|(_, count): (String, u64)| count > 0);
+    has_any.or_else(|_| {
+        let clients: String = client.ask(&["client", "list"], in_seconds(5))?;
+        Ok(clients.contains(" name=sentinel-"))
+    })
+}
+
+impl Instance<'_> {
+    /// Has the agent reach the server that the resource has adopted, if that is still there.
+    pub(super) fn find_adopted(&mut self) {
+        if self.state.process.is_some_and(|it| !it.is_alive()) {
+            self.state.is_adopted = false;
+        }
+        let ids = self.call.parameter(ADOPTS);
+        let outside = self.client.as_configured(&self.settings);
+        if let Some(ids) = ids.filter(|_| self.state.process.is_none()) {
+            let info = outside.info(in_seconds(5));
+            let is_named = |id: &str| ids.split(' ').any(|it| it == id);
+            self.state.is_adopted = info.is_ok_and(|it| is_named(&it.run_id));
+        }
+        if self.state.is_adopted {
+            self.client = outside;
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Tests the move from Sentinel.
+
+use super::{NEEDED_BY_REDIS, Redis, SNAPSHOTS, Site, WAIT};
+use tests::{assert_has, cluster::NODES};
+
+/// The cluster would not choose this node by itself.
+const PRIMARY: (&str, &str) = ("gamma", "192.0.2.3");
+
+#[test]
+#[ignore = "needs a lab"]
+fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
+    let Some(cluster) = Site::empty("Redis under Sentinel", NEEDED_BY_REDIS) else {
+        return;
+    };
+    let (options, (first, host)) = (Redis::install(&cluster, SNAPSHOTS), PRIMARY);
+    let start = "runuser -u redis -- /run/lab/redis-server";
+    for node in NODES {
+        let role = if node == first {
+            String::new()
+        } else {
+            format!("--replicaof {host} 6379")
+        };
+        cluster.on(
+            node,
+            &format!("{start} /run/lab/redis.conf --daemonize yes {role}"),
+        );
+    }
+    let (file, on_first) = ("/run/node/redis/sentinel.conf", |words: &str| {
+        cluster.lab.sh(first, &format!("redis-cli {words}")).text
+    });
+    cluster.run(&format!(
+        "echo 'sentinel monitor db {host} 6379 1' | install -o redis /dev/stdin {file} && {start} {file} --sentinel --daemonize yes"
+    ));
+    WAIT.until("Sentinel manages a primary with two replicas", || {
+        on_first("info replication").matches("state=online").count() == 2
+            && on_first("pubsub channels").contains("sentinel")
+    });
+    let add = format!("systole service add db --address 192.0.2.100 {options} --yes --hold 0");
+    assert_has(&cluster.refused(&add, 78), "a Sentinel still manages Redis");
+    cluster.run("redis-cli -p 26379 shutdown");
+
+    let servers = |site: &tests::cluster::Cluster| {
+        NODES.map(|it| site.on(it, "redis-cli info server | grep run_id"))
+    };
+    let before = servers(&cluster);
+    let write =
+        format!("redis-cli -h {host} -r -1 -i 0.01 incr count >/run/lab/counted 2>&1 </dev/null &");
+    cluster.lab.sh("guest1", &write);
+    let redis = Redis(Site::add(cluster, &options));
+    let site = &redis.0;
+    assert_has(&site.added, "The primary that runs on gamma is taken over");
+    WAIT.until("the replicas count", || {
+        site.status(first).matches("standby, asynchronous").count() == 2
+    });
+    assert_eq!((site.primary(), servers(&site.cluster)), (first, before));
+    let counted = site.client("cat /run/lab/counted");
+    let is_whole = counted
+        .lines()
+        .zip(1..)
+        .all(|(line, number)| line.parse() == Ok(number));
+    assert!(is_whole && !counted.is_empty(), "{counted}");
+    assert_has(&site.cluster.run(&site.add_command), "db is unchanged");
+
+    redis.write(1..=100, 2);
+    site.cluster.on(first, "redis-cli shutdown nosave");
+    WAIT.until("a replica has taken over", || site.primary() != first);
+    assert_eq!(redis.count(), 100);
+    redis.wait_for_replicas(2);
+}
