@@ -160,8 +160,13 @@ impl<'c> Instance<'c> {
     }
 
     fn not_running(&mut self) -> OcfCode {
-        if self.state.process.take().is_some() {
+        let has_just_ended = self.state.process.take().is_some();
+        if has_just_ended {
             call::give_reason("Redis has ended");
+        }
+        // The recovery withdraws the score. If that came before the failure, the cluster would plan a move, and cancel this monitor.
+        let is_recovered = has_just_ended && self.call.is_recurring() && self.call.is_managed();
+        if !is_recovered && (has_just_ended || self.call.is_recurring()) {
             self.withdraw();
         }
         OcfCode::NotRunning

@@ -29,6 +29,8 @@ const NEEDED_BY_REDIS: [&str; 2] = [REDIS, "/usr/bin/redis-cli"];
 /// Redis's default: a snapshot now and then.
 const SNAPSHOTS: &str = "";
 const EVERY_WRITE_ON_DISK: &str = "appendonly yes\nappendfsync always";
+/// The options with which a copy that has failed does not start again.
+const STAYS_DOWN: &str = "--meta migration-threshold=1 --meta failure-timeout=1h";
 
 /// A lab with a client, and a service `db` that listens at [`ADDRESS`].
 struct Site {
@@ -221,8 +223,8 @@ fn redis_keeps_confirmed_writes_when_one_primary_after_the_other_is_killed() {
     redis.kill_process();
     assert_eq!(redis.count(), 1000);
 
-    redis.wait_for_replicas(1);
-    redis.write(1001..=1100, 1);
+    redis.wait_for_replicas(2);
+    redis.write(1001..=1100, 2);
     redis.kill_process();
     assert_eq!(redis.count(), 1100);
     assert_has(&redis.0.added, "appendonly yes");
@@ -233,7 +235,7 @@ const FREEZE_REDIS: &str = "kill -STOP $(cat /run/redis/redis-server.pid)";
 #[test]
 #[ignore = "needs a lab"]
 fn a_frozen_redis_is_named_and_replaced_unless_it_has_the_only_copy() {
-    let Some(redis) = Redis::up("frozen Redis", SNAPSHOTS, "--meta failure-timeout=1h") else {
+    let Some(redis) = Redis::up("frozen Redis", SNAPSHOTS, STAYS_DOWN) else {
         return;
     };
     let (site, first) = (&redis.0, redis.0.primary());
@@ -277,11 +279,7 @@ fn a_frozen_redis_is_named_and_replaced_unless_it_has_the_only_copy() {
 #[test]
 #[ignore = "slow: needs a lab"]
 fn a_busy_redis_is_left_alone_and_one_that_ignores_its_stop_is_killed() {
-    let Some(redis) = Redis::up(
-        "busy Redis",
-        "logfile /run/node/redis/log",
-        "--meta failure-timeout=1h",
-    ) else {
+    let Some(redis) = Redis::up("busy Redis", "logfile /run/node/redis/log", STAYS_DOWN) else {
         return;
     };
     let (site, first) = (&redis.0, redis.0.primary());
@@ -400,7 +398,7 @@ fn redis_goes_on_without_its_last_primary_as_status_advises() {
 #[test]
 #[ignore = "slow: needs a lab"]
 fn a_move_does_not_get_an_old_copy_of_redis_promoted() {
-    let Some(redis) = Redis::up("moved Redis", EVERY_WRITE_ON_DISK, "") else {
+    let Some(redis) = Redis::up("moved Redis", EVERY_WRITE_ON_DISK, STAYS_DOWN) else {
         return;
     };
     let (site, cluster) = (&redis.0, &redis.0.cluster);

@@ -1,7 +1,10 @@
 //! Tests that Redis waits for nothing needless. Each test makes the needless wait endless.
 
 use super::{NEEDED_BY_REDIS, Redis, SNAPSHOTS, Site, WAIT};
-use tests::cluster::{NODES, other};
+use tests::{
+    assert_has,
+    cluster::{NODES, other},
+};
 
 /// No failure expires during a test.
 const NO_TIMERS: &str = "--meta failure-timeout=1h";
@@ -42,7 +45,7 @@ fn a_failover_needs_no_name_service_and_takes_the_login_that_can_do_it() {
         return;
     };
     let users = "user admin on >boss ~* &* +@all\nmasteruser admin\nmasterauth boss";
-    let redis = Redis::on(cluster, users, "");
+    let redis = Redis::on(cluster, users, NO_TIMERS);
     let (site, first) = (&redis.0, redis.0.primary());
     let restrict = |node, user: &str, sign| {
         let admin = "redis-cli --no-auth-warning --user admin --pass boss";
@@ -71,4 +74,5 @@ fn a_failover_needs_no_name_service_and_takes_the_login_that_can_do_it() {
     assert_eq!(redis.count(), 100);
     redis.wait_for_replicas(2);
     assert_ne!(site.primary(), first);
+    assert_has(&status(), "Redis has ended");
 }
