@@ -330,6 +330,9 @@ impl<'c> Instance<'c> {
                     self.follow(true, Duration::ZERO)?;
                 }
             }
+            // The service's address waits for this operation, and commits wait for the recorded standbys by themselves.
+            (("post", "promote"), true)
+                if self.record()?.is_some_and(|it| !it.standbys.is_empty()) => {}
             (("post", "promote"), true) => self.lead(&nobody, patience)?,
             (("post", "promote"), false) if self.is_alive() => {
                 // The service's address waits for this operation. A copy that no commit waits for is started by its monitor.

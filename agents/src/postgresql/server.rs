@@ -305,12 +305,22 @@ impl Server {
 
     /// The process with this word in its title, such as `startup` for the one that replays the log.
     pub(super) fn process(&self, kind: &str) -> Option<i32> {
+        self.titled(|title| title.split([' ', '\0']).take(3).any(|word| word == kind))
+    }
+
+    /// Whether the title of a standby's receiver says that it streams. That costs much less than a question.
+    pub(super) fn seems_to_stream(&self) -> bool {
+        let says_so = |title: &str| title.contains("walreceiver") && title.contains("streaming");
+        self.titled(says_so).is_some()
+    }
+
+    fn titled(&self, is_meant: impl Fn(&str) -> bool) -> Option<i32> {
         let mut children = process::below(self.postmaster()?.pid)
             .into_iter()
             .map(|(pid, _)| pid);
         children.find(|pid| {
             let title = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-            title.split([' ', '\0']).take(3).any(|word| word == kind)
+            is_meant(&title)
         })
     }
 

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     cluster::NEVER,
-    programs::{MOMENT, in_seconds},
+    programs::{self, MOMENT, in_seconds},
 };
 use crmd_core::copies::{Advice, Report, State};
 use std::{
@@ -40,6 +40,9 @@ const RECOVERING: &str = "10";
 const STUCK_MS: u64 = 5_000;
 /// After this time, a person is told, and a rewind counts as failed.
 const HOPELESS_MS: u64 = 20_000;
+
+/// How long a standby that has just been pointed to its primary is left to connect.
+const CONNECTING: Duration = Duration::from_millis(250);
 
 /// How long a standby that is restarted has for its shutdown. If it is killed, it replays more at its start.
 const SHUTDOWN_S: u64 = 10;
@@ -80,7 +83,7 @@ impl Instance<'_> {
     /// if commits wait for that.
     pub(super) fn follow(&mut self, may_act: bool, patience: Duration) -> Result<(), String> {
         let (until, may_act) = (Instant::now() + patience, may_act && self.call.is_managed());
-        let me = self.me()?;
+        let (me, mut is_first) = (self.me()?, !patience.is_zero());
         loop {
             if let Some(report) = repair::progress(self.call, &mut self.state) {
                 return self.publish(NEVER, report, &Hints::default());
@@ -112,6 +115,13 @@ impl Instance<'_> {
                 self.state.stalled = None;
                 return self.report_waiting(record.as_ref(), standing, &look);
             };
+            if std::mem::take(&mut is_first) && record.holds(&me) && !look.streams_from(&primary) {
+                // Usually it streams in a moment, and asking the primary why it does not would take longer.
+                let is_over =
+                    || self.server.postmaster().is_none() || self.server.seems_to_stream();
+                programs::wait(until.min(Instant::now() + CONNECTING), is_over);
+                continue;
+            }
             let report = match standing {
                 Standing::Foreign => self.foreign(&me)?,
                 Standing::Related if look.streams_from(&primary) => {
