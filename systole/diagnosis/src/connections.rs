@@ -10,17 +10,14 @@ const NFS: [&str; 2] = ["nfs", "ganesha"];
 
 /// Returns the id of each such address among the outermost resources of one service, with the parameter that it lacks.
 ///
-/// There is none if clients ride out a move only as long as nobody tells them, or if a move never takes the address from a node.
+/// There is none if clients ride out a move only as long as nobody tells them, or if every node has the address and only its route moves.
 pub fn untold<'e>(tops: &[&'e Element]) -> Vec<(&'e str, &'static str)> {
     let within = |top: &&'e Element| std::iter::once(*top).chain(top.descendants());
     let primitives = |top| within(top).filter(|it| it.name() == "primitive");
     let is_quiet = |it: &Element| {
         let names = [it.attr("type"), value(it, "binfile")];
         let is_nfs = |name: &&str| NFS.iter().any(|part| name.contains(part));
-        let routes = |it| matches!(it, Capability::RoutesAddress(_));
-        Agent::of(it).has(Capability::NeedsQuietMoves)
-            || Agent::of(it).capabilities().any(routes)
-            || names.iter().flatten().any(is_nfs)
+        Agent::of(it).has(Capability::NeedsQuietMoves) || names.iter().flatten().any(is_nfs)
     };
     let is_of_nfs = |top: &&Element| value(top, crate::verification::TEMPLATE) == Some("nfs");
     if tops.iter().any(is_of_nfs) || tops.iter().flat_map(primitives).any(is_quiet) {

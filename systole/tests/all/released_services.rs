@@ -186,7 +186,7 @@ fn the_command_that_status_names_gives_a_released_service_what_a_new_one_has_for
         ("redis", &["resets", "refuses", "order"]),
         ("--promotable", &["resets", "refuses", "order"]),
         ("nfs", &[]),
-        ("--hetzner --check", &[]),
+        ("--hetzner --check", &["resets"]),
         ("--hetzner --clone", &[]),
     ] {
         let ((old, request), new) = (released("4e8fc1dc", words), cluster());
@@ -199,4 +199,23 @@ fn the_command_that_status_names_gives_a_released_service_what_a_new_one_has_for
         new.expect(&request, 0, "");
         assert_eq!([for_clients(&old), for_clients(&new)], [expected; 2]);
     }
+}
+
+#[test]
+fn the_status_says_what_a_kernel_lacks_for_the_clients() {
+    let place = cluster();
+    let mut document = cib::Element::parse(CLUSTER).unwrap();
+    let state = r#"<node_state id="1" uname="alpha" in_ccm="true" crmd="online" join="member" expected="member">
+        <transient_attributes id="1"><instance_attributes id="t">
+        <nvpair id="l" name="systole-connections-lack" value="cannot end connections"/>
+        </instance_attributes></transient_attributes></node_state>"#;
+    let status = document.child_or_insert("status");
+    status.retain_children(|it| it.id() != Some("1"));
+    status.push(cib::Element::parse(state).unwrap());
+    place.write("cib.xml", &document.to_xml());
+    let said = place.run("status", &[]).out;
+    assert!(
+        said.contains("has left alpha, which cannot end connections"),
+        "{said}"
+    );
 }
