@@ -80,6 +80,12 @@ impl Writer {
             .is_some_and(|at_ms| *at_ms > since_ms)
     }
 
+    /// How many writes were answered after this moment.
+    pub(crate) fn answers_since(&self, since_ms: u64) -> usize {
+        let all = locked(&self.answered_ms);
+        all.len() - all.partition_point(|at_ms| *at_ms <= since_ms)
+    }
+
     pub(crate) fn last_error(&self) -> String {
         locked(&self.last_error).clone()
     }

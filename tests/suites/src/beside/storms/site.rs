@@ -16,6 +16,7 @@ mod reports;
 mod service;
 mod setup;
 mod story;
+mod waiters;
 
 use super::{
     administrator::Administrator,
@@ -121,6 +122,10 @@ pub(super) fn play(
     wanted.for_each(|client| stage.count_writes(client));
     let mut record = stage.record();
     record.served = served.collect();
+    record.silences = clients
+        .iter()
+        .flat_map(|it| it.waiters.silences())
+        .collect();
     record.events = cluster.events();
     record.voters = [plan.nodes, &[WITNESS]].concat();
     save_reports(&record, logs)?;
@@ -234,6 +239,7 @@ impl Verdict {
                 "longest outages: {}",
                 Vec::from_iter(record.served.iter().map(outage)).join(", ")
             ),
+            format!("{} waiting connections have hung", record.silences.len()),
             format!(
                 "{} reports read, {} advised commands run, {} dry runs compared, {lost} lost",
                 record.reports.len(),

@@ -1,6 +1,9 @@
 //! One client for each service. All of them run at the same time, in the network of a machine that is no part of the cluster.
 
-use super::service::{self, Kind, Service};
+use super::{
+    service::{self, Kind, Service},
+    waiters::Waiters,
+};
 use crate::beside::{
     data::{
         Connection, Database, Endpoint,
@@ -26,6 +29,7 @@ const HTTP_LIMIT: Duration = Duration::from_secs(1);
 pub(super) struct Client<'a> {
     pub(super) service: Service,
     pub(super) writer: Writer,
+    pub(super) waiters: Waiters,
     server: Server<'a>,
 }
 
@@ -43,6 +47,7 @@ pub(super) fn all<'a>(side: &'a Side, postgresql: &'a Postgresql) -> [Client<'a>
     service::ALL.map(|service| Client {
         service,
         writer: Writer::default(),
+        waiters: Waiters::of(service),
         server: match (service.redis(), service.kind) {
             (Some(instance), _) => Server::Redis(Redis::of(side, instance, Manner::Careful)),
             (_, Kind::Http { port }) => Server::Http(Http(service.address, port)),
@@ -55,9 +60,9 @@ pub(super) fn all<'a>(side: &'a Side, postgresql: &'a Postgresql) -> [Client<'a>
 pub(super) fn during<T>(clients: &[Client], lab: &Path, act: impl FnOnce() -> T) -> T {
     match clients {
         [] => act(),
-        [first, rest @ ..] => first
-            .writer
-            .during(lab, first.endpoint(), PACE, || during(rest, lab, act)),
+        [first, rest @ ..] => first.writer.during(lab, first.endpoint(), PACE, || {
+            first.waiters.during(lab, || during(rest, lab, act))
+        }),
     }
 }
 

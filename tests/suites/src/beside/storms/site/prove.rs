@@ -35,6 +35,14 @@ impl Stage<'_> {
             }
         }
 
+        // A server's node forgets its connections, and the resets are lost.
+        let forget = format!(
+            "client=$(ss -Htn src {0} | awk '{{sub(/:.*/, \"\", $5); print $5; exit}}'); ip route add blackhole $client; \
+             ss -K src {0} >/dev/null; ip route delete blackhole $client",
+            CACHE.address
+        );
+        run(self.server(CACHE).ok_or("Redis does not run")?.0, forget)?;
+
         // A client fails without a fault of its service, and the cluster cannot know.
         let route = format!("blackhole {}", WEB.address);
         run(

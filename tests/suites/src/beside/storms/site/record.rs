@@ -17,6 +17,7 @@ pub(super) struct Record {
     pub(super) events: Vec<Event>,
     pub(super) looks: Vec<Look>,
     pub(super) served: Vec<Served>,
+    pub(super) silences: Vec<Silence>,
     /// For each database, the confirmed writes that it lacks at the end, or why it could not be asked.
     pub(super) lost: Vec<(Service, Result<Vec<Acknowledged>, String>)>,
     pub(super) disturbances: Vec<Disturbance>,
@@ -55,6 +56,16 @@ pub(super) struct Served {
     /// The time in which the service was meant to run.
     pub(super) wanted_ms: Range<u64>,
     pub(super) answered_ms: Vec<u64>,
+}
+
+/// A connection that has got neither data nor an error while its service had something to tell it.
+#[derive(Clone, Debug)]
+pub(super) struct Silence {
+    pub(super) service: Service,
+    pub(super) role: &'static str,
+    pub(super) opened_ms: u64,
+    /// From the last that it has heard until it was given up.
+    pub(super) during_ms: Range<u64>,
 }
 
 /// A fault, or a command of the administrator.
