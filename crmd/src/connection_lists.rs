@@ -166,18 +166,23 @@ async fn send(links: Links, peer: String, mut lists: watch::Receiver<Lists>) {
     }
 }
 
-/// The connections of the last look.
+/// What the last look has found.
 #[derive(Debug, Default)]
-struct Seen(BTreeSet<(IpAddr, Connection)>);
+struct Seen {
+    addresses: Vec<IpAddr>,
+    open: BTreeSet<(IpAddr, Connection)>,
+}
 
 impl Seen {
-    /// Returns the lists of those that were there before.
+    /// Returns the lists of those that were there before. An address gets none at its first look, because after a restart of the daemon
+    /// that would replace a good list with an empty one.
     fn lasting(&mut self, addresses: &[IpAddr], open: BTreeSet<(IpAddr, Connection)>) -> Lists {
-        let mut all = BTreeMap::from_iter(addresses.iter().map(|it| (*it, Vec::new())));
-        for (address, connection) in open.intersection(&self.0) {
+        let known = addresses.iter().filter(|it| self.addresses.contains(it));
+        let mut all = BTreeMap::from_iter(known.map(|it| (*it, Vec::new())));
+        for (address, connection) in open.intersection(&self.open) {
             all.entry(*address).or_default().push(*connection);
         }
-        self.0 = open;
+        (self.addresses, self.open) = (addresses.to_vec(), open);
         let text = |own| List::from_iter(own).to_string().into();
         all.into_iter().map(|(at, own)| (at, text(own))).collect()
     }
@@ -223,7 +228,7 @@ mod tests {
             let lists = seen.lasting(&[one, other], open.collect());
             Vec::from_iter(lists.values().map(ToString::to_string))
         };
-        assert_eq!(look(&[1, 2]), ["", ""]);
+        assert!(look(&[1, 2]).is_empty());
         assert_eq!(look(&[2, 3]), ["192.0.2.9 80 2\n", ""]);
     }
 }
