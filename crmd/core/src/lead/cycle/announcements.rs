@@ -100,7 +100,8 @@ impl Announcements {
         });
     }
 
-    /// Names in the scheduler's input the operations whose clones have no other work. Returns the rest as unfinished work.
+    /// Names in the scheduler's input the operations whose clones have no other work, and whose nodes are not being fenced.
+    /// Returns those that wait for other work as unfinished work.
     pub(super) fn mark(
         &mut self,
         cib: &mut Element,
@@ -124,6 +125,11 @@ impl Announcements {
             owed,
         ) in &mut self.0
         {
+            // A node may be heard again while a device is about to hit it. No later graph would imply its operations.
+            if unfinished.iter().any(|it| it.work == Work::fencing(node)) {
+                owed.is_marked = false;
+                continue;
+            }
             let busy = unfinished.iter().filter(|it| it.work.stage != Stage::Lost);
             let mut busy = busy.filter_map(|it| it.work.name());
             owed.is_marked = !busy.any(|other| are_kin(other, base_name(resource)));

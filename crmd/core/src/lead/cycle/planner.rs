@@ -29,6 +29,8 @@ use std::{
 
 /// The longest time for which a second look at completed actions waits for the end of the others.
 const REVIEW_MS: u64 = 1_000;
+/// It waits that long again for each so many unfinished actions, because it then costs much and changes little.
+const ACTIONS_PER_REVIEW: usize = 400;
 
 /// The decisions of one term.
 #[derive(Clone, Debug, Default)]
@@ -140,7 +142,8 @@ impl Planner {
 
     /// Asks for another decision when the valid transitions are over, or soon if they take long.
     pub(in crate::lead) fn review(&mut self, now_ms: u64) {
-        self.review_ms.get_or_insert(now_ms + REVIEW_MS);
+        let periods = 1 + (self.unfinished.len() / ACTIONS_PER_REVIEW) as u64;
+        self.review_ms.get_or_insert(now_ms + periods * REVIEW_MS);
     }
 
     /// Marks the last decision as out of date if its time is over.
