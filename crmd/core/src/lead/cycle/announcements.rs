@@ -228,3 +228,49 @@ fn is_cloned(cib: &Element, name: &str) -> bool {
     let mut tops = resources.into_iter().flat_map(Element::children);
     tops.any(|top| !["primitive", "group"].contains(&top.name()) && top.find_id(name).is_some())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use scheduler::graph::Synapse;
+
+    /// A graph that tells of the demotion of db on b.
+    fn announcing() -> Graph {
+        let parts = [
+            ("type", "post"),
+            ("operation", "demote"),
+            ("demote_resource", "db:1"),
+            ("demote_uname", "b"),
+        ];
+        let parts =
+            parts.map(|(part, value)| (format!("CRM_meta_notify_{part}"), value.to_owned()));
+        let action = Action {
+            operation: "notify".to_owned(),
+            attributes: parts.into(),
+            ..Action::default()
+        };
+        let synapse = Synapse {
+            actions: vec![action],
+            ..Synapse::default()
+        };
+        Graph {
+            synapses: vec![synapse],
+            ..Graph::default()
+        }
+    }
+
+    #[test]
+    fn what_a_fencing_implies_stays_owed_while_its_node_is_heard_again() {
+        let mut owed = Announcements::default();
+        owed.planned(&announcing(), |node| node == "b");
+        let mut is_marked = |unfinished: &[Unfinished]| {
+            let mut cib = Element::new("cib");
+            assert_eq!(owed.mark(&mut cib, unfinished, |a, b| a == b), []);
+            owed.planned(&Graph::default(), |_| false);
+            cib.child("status").is_some()
+        };
+        assert!(!is_marked(&[Source::Continued.has(Work::fencing("b"))]));
+        assert!(is_marked(&[]));
+        assert!(!is_marked(&[]), "the scheduler has found nobody to tell");
+    }
+}
