@@ -24,6 +24,7 @@ mod settings;
 mod slots;
 mod standby;
 mod state;
+mod tablespaces;
 
 use crate::{
     call::{Call, Failure},

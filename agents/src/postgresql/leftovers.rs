@@ -6,8 +6,9 @@ use super::{
     rules::{archive, synchronous::SLOT},
     settings::{Settings, beside},
     slots::{AWAITED_SLOTS, LIMIT},
+    tablespaces::{self, empty},
 };
-use std::{fs, io, path::Path, time::Instant};
+use std::{fs, time::Instant};
 
 /// The settings that every copy has only for the agent's sake. `wal_log_hints` is not among them: a copy that has run without it cannot
 /// be rewound safely if the service is added again.
@@ -42,6 +43,13 @@ impl Instance<'_> {
 /// Removes what has arrived of a new copy that was interrupted, as far as the time allows. The next call goes on with the rest.
 pub(super) fn discard_partial_copy(settings: &Settings, until: Instant) {
     let (new, owner) = (beside(&settings.data, "new-copy"), &settings.owner);
+    let notes = beside(&settings.data, tablespaces::NOTES);
+    if fs::symlink_metadata(&notes).is_ok() {
+        let cleared = owner.run(|| tablespaces::clear(&notes, &settings.data, until));
+        let parent = notes.parent().unwrap_or(&notes);
+        // The next copy tries again.
+        let _ = cleared.and_then(|()| settings.work_in(parent, || fs::remove_dir(&notes)));
+    }
     if fs::symlink_metadata(&new).is_err() {
         return;
     }
@@ -55,21 +63,6 @@ pub(super) fn discard_partial_copy(settings: &Settings, until: Instant) {
     let parent = new.parent().unwrap_or(&new);
     // What cannot be removed now is removed before the next copy.
     let _ = emptied.and_then(|()| settings.work_in(parent, || fs::remove_dir(&new)));
-}
-
-/// Removes the content of a folder without following a link in it.
-fn empty(folder: &Path, until: Instant) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        if Instant::now() >= until {
-            return Err(io::ErrorKind::TimedOut.into());
-        }
-        match entry.file_type()?.is_dir() {
-            true => empty(&entry.path(), until).and_then(|()| fs::remove_dir(entry.path()))?,
-            false => fs::remove_file(entry.path())?,
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

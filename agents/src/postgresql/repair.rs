@@ -8,6 +8,7 @@ use super::{
     server::Server,
     settings::{Settings, beside},
     state::{self, Locked, Phase, Repair, Setback, State, now_ms},
+    tablespaces,
 };
 use crate::{
     call::{Call, Failure},
@@ -249,11 +250,16 @@ impl Worker {
             self.create(parent)?;
         }
         let new = beside(&data, "new-copy");
+        let notes = beside(&data, tablespaces::NOTES);
+        self.clear_tablespaces(&notes)?;
         self.discard(&new)?;
         self.create(&new)?;
+        self.note_tablespaces(&notes)?;
         if let Err(text) = self.fetch(&new) {
+            self.clear_tablespaces(&notes)?;
             return self.discard(&new).and(Err(text));
         }
+        self.discard(&notes)?;
         let directory = Directory::of(&self.server.settings);
         if !directory.is_empty()? {
             let about = fs::symlink_metadata(&data).map_err(cannot("read", &data))?;
@@ -270,6 +276,30 @@ impl Worker {
             let _ = fs::remove_dir(mark);
             Ok(())
         })
+    }
+
+    /// Notes the folders that the copy will fill besides its own. A primary that does not tell them is copied all the same.
+    fn note_tablespaces(&self, notes: &Path) -> Result<(), String> {
+        let source = format!("{} dbname=postgres", self.repair.connection);
+        let ask = "select pg_tablespace_location(oid) from pg_tablespace";
+        let answer = self.server.ask(&source, &[ask], in_seconds(60));
+        let answer = answer.unwrap_or_default();
+        let folders = Vec::from_iter(answer.lines().map(Path::new).filter(|it| it.is_absolute()));
+        if folders.is_empty() {
+            return Ok(());
+        }
+        self.create(notes)?;
+        let owner = &self.server.settings.owner;
+        let noted = owner.run(|| tablespaces::note(notes, &folders));
+        noted.map_err(cannot("fill", notes))
+    }
+
+    /// Removes what an unfinished copy has written into the folders of tablespaces.
+    fn clear_tablespaces(&self, notes: &Path) -> Result<(), String> {
+        let Settings { data, owner, .. } = &self.server.settings;
+        let cleared = owner.run(|| tablespaces::clear(notes, data, in_seconds(DAYS_S)));
+        cleared.map_err(cannot("empty the folders named in", notes))?;
+        self.discard(notes)
     }
 
     fn fetch(&mut self, new: &Path) -> Result<(), String> {
