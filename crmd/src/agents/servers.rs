@@ -13,9 +13,12 @@ use std::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
-/// The server of each resource, with the task that waits for its end. Clones share them.
+/// A server, with the task that waits for its end.
+type Watched = (Process, AbortOnDropHandle<()>);
+
+/// The server of each resource. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ServerWatcher(Arc<Mutex<BTreeMap<String, (Process, AbortOnDropHandle<()>)>>>);
+pub(super) struct ServerWatcher(Arc<Mutex<BTreeMap<String, Watched>>>);
 
 impl ServerWatcher {
     /// Watches the process that this operation has left.
