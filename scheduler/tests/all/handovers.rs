@@ -46,7 +46,8 @@ fn steps(small: Small) -> Vec<String> {
     let name = |it: &Action| {
         let is_copy = it.resource.as_ref()?.id.starts_with("server");
         let is_step = ["demote", "stop", "start", "promote"].contains(&&*it.operation);
-        (is_copy && is_step).then(|| format!("{} {}", it.operation, it.node.as_deref().unwrap()))
+        (is_copy && is_step)
+            .then(|| format!("{} {}", it.operation, it.node.as_deref().unwrap_or("-")))
     };
     while !left.is_empty() {
         let is_ready =
