@@ -7,7 +7,7 @@
 mod work;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     sync::Arc,
 };
 
@@ -310,8 +310,8 @@ impl<'a> Search<'a> {
         let mut actions = Vec::from_iter(hit.flat_map(|it| relations.actions_of(*it)).copied());
         loop {
             if let Some(id) = actions.pop() {
-                if !self.held.contains_key(&id) {
-                    self.held.insert(id, cause);
+                if let Entry::Vacant(place) = self.held.entry(id) {
+                    place.insert(cause);
                     families.extend(self.relations.family_of_action(id));
                     actions.extend(self.followers.get(&id).into_iter().flatten());
                 }
