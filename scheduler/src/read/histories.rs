@@ -362,7 +362,10 @@ fn by_age(mut entries: Vec<Entry>) -> Vec<Entry> {
 /// different nodes by time, and pending ones by transition.
 fn newer(a: &Element, b: &Element, same_node: bool) -> Ordering {
     use Ordering::{Equal, Greater, Less};
-    if a.id() == b.id() {
+    // The entries of two nodes may have the same id, as after a migration there and back.
+    if a.id() == b.id()
+        && (a.get(word::ON_NODE) == b.get(word::ON_NODE) || !is_ours(a) || !is_ours(b))
+    {
         return Equal;
     }
     let same_node = match (a.get(word::ON_NODE), b.get(word::ON_NODE)) {

@@ -11,6 +11,7 @@ mod generator;
 mod handovers;
 mod heard;
 mod local_time;
+mod migrations;
 mod mutated;
 mod observed;
 mod observed_actions;
