@@ -35,6 +35,8 @@ pub struct Running {
     pub other_config: Option<PathBuf>,
     /// What else keeps the agent from running it as it is, in words.
     pub mismatch: Option<String>,
+    /// Why it would lose its data or its primary if it were started anew from its file, in words.
+    pub drift: Option<String>,
     /// It takes writes.
     pub is_primary: bool,
     /// It has the data of a primary, and gets its writes.
@@ -73,6 +75,7 @@ impl Running {
             pid,
             other_config: Some(config).filter(|it| *it != settings.config),
             mismatch: mismatch(&settings, pid),
+            drift: drift(&settings, &client, info.is_logging),
             is_in_use: info.has_keys || !info.is_primary || !info.links.is_empty(),
             is_primary: info.is_primary,
             is_linked: info.is_linked,
@@ -94,6 +97,41 @@ fn mismatch(settings: &Settings, pid: i32) -> Option<String> {
             Some("its user is not the one that the parameter user names".to_owned())
         }
         Some(_) => None,
+    }
+}
+
+/// A login may lack `CONFIG`, but `INFO` shows the setting that matters most.
+fn drift(settings: &Settings, client: &Client, is_logging: bool) -> Option<String> {
+    let running = |name: &str| {
+        let answer = client.ask(&["config", "get", name], in_seconds(5));
+        answer.ok().map(|(_, value): (String, String)| value)
+    };
+    let snapshot = running("dir").zip(running("dbfilename"));
+    let snapshot =
+        snapshot.map(|(folder, file)| settings::resolved(&Path::new(&folder).join(file)));
+    let is_set = |name| {
+        settings
+            .directives
+            .value(name)
+            .is_some_and(|it| !it.is_empty())
+    };
+    if is_logging != settings.is_logged() {
+        let value = if is_logging { "yes" } else { "no" };
+        Some(format!(
+            "it has 'appendonly {value}', and its configuration file does not"
+        ))
+    } else if let Some(file) = snapshot.filter(|it| *it != settings::resolved(&settings.snapshot)) {
+        Some(format!(
+            "it saves to '{}', and its configuration file names another place",
+            file.display()
+        ))
+    } else if is_set("requirepass") && !is_set("masterauth") && !is_set("primaryauth") {
+        Some(
+            "its configuration file has no 'masterauth', so it could never follow another copy"
+                .to_owned(),
+        )
+    } else {
+        None
     }
 }
 

@@ -792,6 +792,10 @@ impl Taker {
             let next = "set that parameter with -p, or stop that server";
             (format!("Redis is running, but {why}"), next.to_owned())
         });
+        let drift = running.drift.as_ref().map(|why| {
+            let next = "correct that both in the file and with CONFIG SET";
+            (format!("Redis is running, but {why}"), next.to_owned())
+        });
         // A primary that systemd starts again after a crash may have lost writes, and its replicas would copy that.
         let unit = machine::unit_of(running.pid).filter(|name| {
             let is_its_server = |unit: &Unit| unit.restarts(running.pid);
@@ -803,7 +807,7 @@ impl Taker {
             );
             (format!("systemd would start Redis again as {name} when it ends"), next)
         });
-        [sentinel, config, mismatch, unit]
+        [sentinel, config, mismatch, drift, unit]
             .into_iter()
             .flatten()
             .collect()

@@ -12,7 +12,8 @@ fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
     let Some(cluster) = Site::empty("Redis under Sentinel", NEEDED_BY_REDIS) else {
         return;
     };
-    let (options, (first, host)) = (Redis::install(&cluster, SNAPSHOTS), PRIMARY);
+    let settings = format!("{SNAPSHOTS}\nenable-protected-configs yes");
+    let (options, (first, host)) = (Redis::install(&cluster, &settings), PRIMARY);
     let start = "runuser -u redis -- /run/lab/redis-server";
     for node in NODES {
         let role = if node == first {
@@ -38,6 +39,14 @@ fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
     let add = format!("systole service add db --address 192.0.2.100 {options} --yes --hold 0");
     assert_has(&cluster.refused(&add, 78), "a Sentinel still manages Redis");
     cluster.run("redis-cli -p 26379 shutdown");
+    for (name, own, usual, reason) in [
+        ("appendonly", "yes", "no", "it has 'appendonly yes'"),
+        ("dbfilename", "other.rdb", "dump.rdb", "names another place"),
+    ] {
+        on_first(&format!("config set {name} {own}"));
+        assert_has(&cluster.refused(&add, 78), reason);
+        on_first(&format!("config set {name} {usual}"));
+    }
 
     let servers = |site: &tests::cluster::Cluster| {
         NODES.map(|it| site.on(it, "redis-cli info server | grep run_id"))
