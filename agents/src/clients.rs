@@ -134,7 +134,7 @@ impl Place<'_> {
             }
             // A burst would overflow the queue of a neighbour that is being looked up.
             for some in all.chunks(64) {
-                let tickles = some.iter().map(|it| Segment::tickle(*it, round << 30));
+                let tickles = some.iter().map(|it| Segment::tickle(*it, round));
                 tickles.for_each(|it| sender.send(&it));
                 thread::sleep(Duration::from_millis(1));
             }

@@ -20,13 +20,15 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    /// An ACK whose numbers are almost certainly wrong. If they are right, it changes nothing.
-    pub(super) fn tickle(connection: Connection, number: u32) -> Self {
+    /// An ACK whose numbers are almost certainly wrong. If they are right, it changes nothing. A client's firewall may drop it for
+    /// those numbers, so every other round adds a SYN, which passes and gets the same answer (RFC 5961, 4.2).
+    pub(super) fn tickle(connection: Connection, round: u32) -> Self {
+        let number = round << 30;
         Self {
             connection,
             sequence: number,
             acknowledged: number,
-            flags: ACK,
+            flags: if round % 2 == 1 { SYN | ACK } else { ACK },
         }
     }
 
