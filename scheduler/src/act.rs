@@ -5,7 +5,6 @@ pub(crate) mod capacity;
 pub(crate) mod changes;
 pub(crate) mod create;
 pub(crate) mod fencing;
-mod handover;
 pub(crate) mod migration;
 pub(crate) mod notify;
 pub(crate) mod probes;

@@ -2,7 +2,7 @@
 //! resource.
 
 use crate::{
-    act::{bundle, capacity, handover, migration, notify, recurring, remote, unfencing},
+    act::{bundle, capacity, migration, notify, recurring, remote, unfencing},
     ledger::{
         actions,
         ordering::{self, order_tasks},
@@ -248,9 +248,7 @@ pub(crate) fn promotable_restart(c: &mut Cluster, rsc: RscIx) {
         (Task::Running, Task::Promote),
         (Task::Demote, Task::Demoted),
     ] {
-        if (first, then) != (Task::Stopped, Task::Promote) || !handover::is_possible(c, rsc) {
-            order_tasks(c, rsc, first, rsc, then, ar::ORDERED);
-        }
+        order_tasks(c, rsc, first, rsc, then, ar::ORDERED);
     }
 }
 
@@ -422,16 +420,12 @@ fn promotable(c: &mut Cluster, rsc: RscIx) {
     let demote = pseudo(c, rsc, Task::Demote, !state.demoting, true);
     let demoted = pseudo(c, rsc, Task::Demoted, !state.demoting, true);
     c.acts[demoted].priority = INFINITY;
-    let stops_last = handover::order(c, rsc, state.promoting && !state.starting);
     if c.rscs[rsc].traits.notify {
         notify::create_pair(c, rsc, Task::Promote, promote, promoted);
         notify::create_pair(c, rsc, Task::Demote, demote, demoted);
         notify::chain(c, rsc, Task::Demote, Task::Promote);
         notify::chain(c, rsc, Task::Demote, Task::Stop);
-        match stops_last {
-            true => notify::chain(c, rsc, Task::Promote, Task::Stop),
-            false => notify::chain(c, rsc, Task::Stop, Task::Promote),
-        }
+        notify::chain(c, rsc, Task::Stop, Task::Promote);
         notify::chain(c, rsc, Task::Start, Task::Promote);
         notify::chain(c, rsc, Task::Demote, Task::Start);
     }

@@ -1,11 +1,10 @@
-//! The promotion of a copy of Redis waits neither for a sound copy's stop nor for a failed copy's start.
+//! The promotion of a copy of Redis does not wait for a failed copy's start.
 
-use crate::small::{NOW_S, STATEFUL, Small, digest, history};
+use crate::small::{NOW_S, Small, digest, history};
 use scheduler::graph::Action;
 use std::collections::BTreeSet;
 
 const REDIS: &str = r#"class="ocf" provider="systole" type="redis""#;
-const BAN: &str = r#"<rsc_location id="ban" rsc="cache" node="alpha" score="-INFINITY"/>"#;
 
 /// The status of a copy with this promotion score whose last operation has ended like this, after so many failures.
 fn copy(agent: &str, (operation, rc): (&str, u8), score: &str, failures: u32) -> String {
@@ -21,8 +20,7 @@ fn cluster<R>(agent: &str, both: [String; 2], constraints: &str, ask: impl Fn(Sm
     let pairs = meta.iter().filter_map(|it| it.split_once('='));
     let pairs = pairs.map(|(n, v)| format!(r#"<nvpair id="{n}" name="{n}" value="{v}"/>"#));
     let resources = format!(
-        r#"<clone id="cache"><meta_attributes id="m">{}</meta_attributes><primitive id="server" {agent}/></clone>
-        <primitive id="base" {STATEFUL}/>"#,
+        r#"<clone id="cache"><meta_attributes id="m">{}</meta_attributes><primitive id="server" {agent}/></clone>"#,
         String::from_iter(pairs)
     );
     let [alpha, beta] = both;
@@ -59,36 +57,6 @@ fn steps(small: Small) -> Vec<String> {
         steps.extend((!names.is_empty()).then(|| names.join(" and ")));
     }
     steps
-}
-
-fn leaving(agent: &str, last: (&str, u8), constraints: &str) -> Vec<String> {
-    let both = [
-        copy(agent, last, "1000", 0),
-        copy(agent, ("start", 0), "100", 0),
-    ];
-    cluster(agent, both, &format!("{BAN}{constraints}"), steps)
-}
-
-#[test]
-fn a_primary_that_leaves_is_stopped_after_its_successor_is_promoted() {
-    assert_eq!(
-        leaving(REDIS, ("promote", 0), ""),
-        ["demote alpha", "promote beta", "stop alpha"]
-    );
-    assert_eq!(
-        leaving(REDIS, ("demote", 0), ""),
-        ["promote beta", "stop alpha"],
-        "a new decision after the demotion"
-    );
-}
-
-#[test]
-fn it_is_stopped_first_if_that_may_matter() {
-    let usual = ["demote alpha", "stop alpha", "promote beta"];
-    assert_eq!(leaving(STATEFUL, ("promote", 0), ""), usual);
-    assert_eq!(leaving(REDIS, ("monitor", 9), ""), usual);
-    let after_base = r#"<rsc_order id="o" first="base" then="cache" kind="Optional"/>"#;
-    assert_eq!(leaving(REDIS, ("promote", 0), after_base), usual);
 }
 
 fn after_crash(other: (&str, u8), score: &str, constraints: &str) -> Vec<String> {

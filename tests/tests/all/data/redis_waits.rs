@@ -11,20 +11,15 @@ const NO_TIMERS: &str = "--meta failure-timeout=1h";
 
 #[test]
 #[ignore = "needs a lab"]
-fn a_successor_does_not_wait_for_a_snapshot_and_the_only_copy_not_for_a_timer() {
-    let Some(redis) = Redis::up("Redis that saves slowly", SNAPSHOTS, NO_TIMERS) else {
+fn the_only_copy_does_not_wait_for_a_timer() {
+    let Some(redis) = Redis::up("Redis with one copy", SNAPSHOTS, NO_TIMERS) else {
         return;
     };
     let (site, cluster, first) = (&redis.0, &redis.0.cluster, redis.0.primary());
     redis.write(1..=100, 2);
-    // The snapshot is written to this file first, and waits for a reader.
-    let pipe = "/run/node/redis/temp-$(cat /run/redis/redis-server.pid).rdb";
-    let pipe = cluster.on(first, &format!("mkfifo -m 666 {pipe} && echo {pipe}"));
     cluster.run(&format!("crm_standby -N {first} -v on"));
     WAIT.until("the address has moved", || site.primary() != first);
     assert_eq!(redis.count(), 100);
-    let snapshot = format!("pipe={}; cat $pipe | head -c 5", pipe.trim());
-    assert_eq!(cluster.on(first, &snapshot), "REDIS");
 
     let second = site.primary();
     let third = NODES.into_iter().find(|it| ![first, second].contains(it));
