@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cib::Element;
 
-use super::{Index, Relations};
+use super::{Relations, finding::Index};
 use crate::{
     model::{Cluster, Kind, RscIx},
     read::constraints::attributes_in,

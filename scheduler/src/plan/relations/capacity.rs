@@ -7,7 +7,10 @@ use std::{
     sync::Arc,
 };
 
-use super::{Family, Index, Name, Relations, is_probe};
+use super::{
+    Family, Name, Relations,
+    finding::{Index, is_probe},
+};
 use crate::{
     act::capacity::matters,
     model::{Cluster, Kind, NodeIx, RscIx, Task},

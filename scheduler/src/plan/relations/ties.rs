@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cib::options::clone;
 use serde::{Deserialize, Serialize};
 
-use super::{Index, Name, Relations};
+use super::{Name, Relations, finding::Index};
 use crate::{
     model::{ActIx, Cluster, End, Kind, Relation, Role, RscIx, Task, ar},
     plan::produce::number,
