@@ -195,6 +195,8 @@ impl Instance<'_> {
                 current
             },
             is_volatile: !self.settings.is_saved() && !info.is_logging,
+            // A primary that serves without a record counts as the first promotion.
+            timeline: old.timeline.max(old.is_stand_in().into()),
             ..old.begun(&me, wall_ms())
         };
         new.note_history(&info.position);

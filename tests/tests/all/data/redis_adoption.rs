@@ -48,6 +48,11 @@ fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
         on_first(&format!("config set {name} {usual}"));
     }
 
+    let config = "/run/lab/redis.conf";
+    cluster.run(&format!("echo 'requirepass sesame' >>{config}"));
+    assert_has(&cluster.refused(&add, 78), "has no 'masterauth'");
+    cluster.run(&format!("sed -i '$d' {config}"));
+
     let servers = |site: &tests::cluster::Cluster| {
         NODES.map(|it| site.on(it, "redis-cli info server | grep run_id"))
     };
