@@ -53,6 +53,8 @@ pub enum Capability {
     NeedsQuietMoves,
     /// It notes the process of its server, so that the daemon can see that end.
     NamesItsProcess,
+    /// Once demoted, its server has passed on all writes and takes no more. Its stop may still take long.
+    HandsOverInDemotion,
 }
 
 /// Stands for every provider, because people copy agents into a folder of their own.
@@ -77,7 +79,7 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     // Databases and storage.
     ("systole", "postgresql", &[WaitsForStandbys, SetsOldDataAside, ChangesServerSettings]),
     ("systole", "postgresql redis", &[WaitsWhenSilent, NeedsPromotionScore, ReportsCopies]),
-    ("systole", "redis", &[NamesItsProcess]),
+    ("systole", "redis", &[NamesItsProcess, HandsOverInDemotion]),
     ("heartbeat", "redis", &[NeedsPromotionScore]),
     (ANY, "redis", &[IsObservedWith("redis-cli info replication"), ScoresAnyCopy]),
     (ANY, "SAPHana*", &[NotesUnder(&crate::notes::OF_HANA)]),

@@ -5,6 +5,7 @@ pub(crate) mod capacity;
 pub(crate) mod changes;
 pub(crate) mod create;
 pub(crate) mod fencing;
+pub(crate) mod handover;
 pub(crate) mod migration;
 pub(crate) mod notify;
 pub(crate) mod probes;

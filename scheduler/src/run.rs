@@ -6,7 +6,7 @@ use cib::{ByNode, Element};
 use indexmap::IndexMap;
 
 use crate::{
-    act::{changes, create, fencing, notify, probes, remote},
+    act::{changes, create, fencing, handover, notify, probes, remote},
     ledger::{fences, reasons},
     memory::{self, Memory},
     model::{Cluster, Kind, NodeKind, Table, graph::Graph, recall::Recall, trace::Trace},
@@ -277,6 +277,7 @@ pub(crate) fn decide(c: &mut Cluster) {
     fencing::schedule(c);
     settle::apply_all(c);
     notify::create_all(c);
+    handover::order_all(c);
 }
 
 impl<'a> Cluster<'a> {

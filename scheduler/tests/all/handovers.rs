@@ -1,10 +1,11 @@
-//! The promotion of a copy of Redis does not wait for a failed copy's start.
+//! The promotion of a copy of Redis waits neither for a sound copy's stop nor for a failed copy's start.
 
-use crate::small::{NOW_S, Small, digest, history};
+use crate::small::{NOW_S, STATEFUL, Small, digest, history};
 use scheduler::graph::Action;
 use std::collections::BTreeSet;
 
 const REDIS: &str = r#"class="ocf" provider="systole" type="redis""#;
+const BAN: &str = r#"<rsc_location id="ban" rsc="cache" node="alpha" score="-INFINITY"/>"#;
 
 /// The status of a copy with this promotion score whose last operation has ended like this, after so many failures.
 fn copy(agent: &str, (operation, rc): (&str, u8), score: &str, failures: u32) -> String {
@@ -20,7 +21,9 @@ fn cluster<R>(agent: &str, both: [String; 2], constraints: &str, ask: impl Fn(Sm
     let pairs = meta.iter().filter_map(|it| it.split_once('='));
     let pairs = pairs.map(|(n, v)| format!(r#"<nvpair id="{n}" name="{n}" value="{v}"/>"#));
     let resources = format!(
-        r#"<clone id="cache"><meta_attributes id="m">{}</meta_attributes><primitive id="server" {agent}/></clone>"#,
+        r#"<clone id="cache"><meta_attributes id="m">{}</meta_attributes><primitive id="server" {agent}>
+        <operations><op id="o" name="monitor" interval="1s" role="Promoted"/></operations></primitive></clone>
+        <primitive id="base" {STATEFUL}/>"#,
         String::from_iter(pairs)
     );
     let [alpha, beta] = both;
@@ -43,7 +46,7 @@ fn steps(small: Small) -> Vec<String> {
     let (mut done, mut steps) = (BTreeSet::new(), Vec::new());
     let name = |it: &Action| {
         let is_copy = it.resource.as_ref()?.id.starts_with("server");
-        let is_step = ["demote", "stop", "start", "promote"].contains(&&*it.operation);
+        let is_step = ["demote", "stop", "start", "promote", "monitor"].contains(&&*it.operation);
         (is_copy && is_step)
             .then(|| format!("{} {}", it.operation, it.node.as_deref().unwrap_or("-")))
     };
@@ -59,12 +62,42 @@ fn steps(small: Small) -> Vec<String> {
     steps
 }
 
+fn leaving(agent: &str, last: (&str, u8), other: (&str, u8), constraints: &str) -> Vec<String> {
+    let both = [copy(agent, last, "10", 0), copy(agent, other, "100", 0)];
+    cluster(agent, both, &format!("{BAN}{constraints}"), steps)
+}
+
+#[test]
+fn a_primary_that_leaves_is_stopped_once_its_successor_is_promoted_and_monitored() {
+    let all = ["demote alpha", "promote beta", "monitor beta", "stop alpha"];
+    let (promoted, demoted, started) = (("promote", 0), ("demote", 0), ("start", 0));
+    assert_eq!(leaving(REDIS, promoted, started, ""), all);
+    // A new decision may come after any step.
+    assert_eq!(leaving(REDIS, demoted, started, ""), all[1..]);
+    assert_eq!(leaving(REDIS, demoted, promoted, ""), all[2..]);
+    let after_base = r#"<rsc_order id="o1" first="base" then="cache" kind="Optional"/>"#;
+    assert_eq!(leaving(REDIS, promoted, started, after_base), all);
+}
+
+#[test]
+fn it_is_stopped_first_if_that_may_matter() {
+    let usual = ["demote alpha", "stop alpha", "promote beta", "monitor beta"];
+    let (promoted, started) = (("promote", 0), ("start", 0));
+    assert_eq!(leaving(STATEFUL, promoted, started, ""), usual);
+    assert_eq!(leaving(REDIS, ("monitor", 9), started, ""), usual);
+    let around_base = r#"<rsc_order id="o1" first="cache" first-action="stop" then="base" then-action="start" symmetrical="false"/>
+        <rsc_order id="o2" first="base" then="cache" then-action="promote" symmetrical="false"/>"#;
+    assert_eq!(leaving(REDIS, promoted, started, around_base), usual);
+}
+
 fn after_crash(other: (&str, u8), score: &str, constraints: &str) -> Vec<String> {
     let both = [
         copy(REDIS, ("stop", 0), "-INFINITY", 1),
         copy(REDIS, other, score, 0),
     ];
-    cluster(REDIS, both, constraints, steps)
+    let mut steps = cluster(REDIS, both, constraints, steps);
+    steps.retain(|it| !it.starts_with("monitor"));
+    steps
 }
 
 #[test]
@@ -83,5 +116,6 @@ fn a_copy_that_runs_again_is_not_stopped_for_an_old_failure() {
         copy(REDIS, ("start", 0), "200", 1),
         copy(REDIS, ("start", 0), "100", 0),
     ];
-    assert_eq!(cluster(REDIS, both, "", steps), ["promote alpha"]);
+    let steps = cluster(REDIS, both, "", steps);
+    assert_eq!(steps, ["promote alpha", "monitor alpha"]);
 }

@@ -11,22 +11,37 @@ const NO_TIMERS: &str = "--meta failure-timeout=1h";
 
 #[test]
 #[ignore = "needs a lab"]
-fn the_only_copy_does_not_wait_for_a_timer() {
-    let Some(redis) = Redis::up("Redis with one copy", SNAPSHOTS, NO_TIMERS) else {
+fn a_successor_does_not_wait_for_a_snapshot_and_the_only_copy_not_for_a_timer() {
+    let patient = format!("{NO_TIMERS} -p hang_timeout=60s");
+    let Some(redis) = Redis::up("Redis that saves slowly", SNAPSHOTS, &patient) else {
         return;
     };
     let (site, cluster, first) = (&redis.0, &redis.0.cluster, redis.0.primary());
     redis.write(1..=100, 2);
+    // The snapshot is written to this file first, and waits for a reader.
+    let pipe = "/run/node/redis/temp-$(cat /run/redis/redis-server.pid).rdb";
+    let pipe = cluster.on(first, &format!("mkfifo -m 666 {pipe} && echo {pipe}"));
     cluster.run(&format!("crm_standby -N {first} -v on"));
     WAIT.until("the address has moved", || site.primary() != first);
     assert_eq!(redis.count(), 100);
-
+    // The new primary keeps its record during that stop.
     let second = site.primary();
     let third = NODES.into_iter().find(|it| ![first, second].contains(it));
+    let (third, status) = (third.unwrap(), || site.status(second));
+    let is_recorded = || {
+        let record = cluster.on(second, "crm_attribute -G -q -n db-server-copies");
+        record.contains(third)
+    };
+    WAIT.until_or_show("the replica is current", is_recorded, status);
+    cluster.on(third, "redis-cli config set masterauth wrong");
+    redis.ask("client kill type slave");
+    WAIT.until_or_show("it has fallen behind", || !is_recorded(), status);
+    let snapshot = format!("pipe={}; cat $pipe | head -c 5", pipe.trim());
+    assert_eq!(cluster.on(first, &snapshot), "REDIS");
+
     let monitor = r#"<op id="db-server-monitor-1s" interval="1h"/>"#;
     cluster.run(&format!(
-        "crm_standby -N {} -v on && cibadmin --modify --xml-text '{monitor}' && crm_resource --wait",
-        third.unwrap()
+        "crm_standby -N {third} -v on && cibadmin --modify --xml-text '{monitor}' && crm_resource --wait"
     ));
     redis.ask("save");
     redis.kill_process();
