@@ -1,16 +1,6 @@
-//! What the name of an agent says about the data of its resources.
+//! What the name of an agent says about the data of its resources, in the words of release 0.5.0. The table is in [`cib::data`].
 
-use cib::agents::{Agent, Capability};
-
-/// The units and init scripts of proxies and web servers.
-const STATELESS_UNITS: [&str; 5] = ["haproxy", "nginx", "apache2", "httpd", "varnish"];
-
-/// How the names of units begin that are known to have data.
-const DATA_UNITS: &str = "postgres mysql mariadb redis valkey mongo etcd influx elasticsearch opensearch rabbitmq slapd \
-                          dovecot cyrus postfix exim nfs smb samba drbd iscsi tgt lvm zfs libvirt virtqemu qemu lxc";
-
-/// The kinds of units that stand for storage.
-const STORAGE_UNITS: [&str; 3] = [".mount", ".automount", ".swap"];
+use cib::data::Keeps;
 
 /// Whether a resource keeps data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,21 +17,9 @@ pub enum Data {
 /// Judges an agent such as `systemd:nginx` or `ocf:heartbeat:Filesystem`.
 #[must_use]
 pub fn data(agent: &str) -> Data {
-    match agent.split_once(':') {
-        Some(("systemd" | "service" | "lsb", unit)) => data_of_unit(unit),
-        _ if Agent::named(agent).has(Capability::RunsAnyProgram) => Data::Unknown,
-        _ if Agent::named(agent).has(Capability::KeepsNoData) => Data::Absent,
+    match Keeps::of(agent) {
+        Keeps::Nothing => Data::Absent,
+        Keeps::Unknown => Data::Unknown,
         _ => Data::Assumed,
-    }
-}
-
-fn data_of_unit(unit: &str) -> Data {
-    let is_storage = STORAGE_UNITS.iter().any(|kind| unit.ends_with(kind));
-    if is_storage || DATA_UNITS.split(' ').any(|start| unit.starts_with(start)) {
-        Data::Assumed
-    } else if STATELESS_UNITS.contains(&unit.trim_end_matches(".service")) {
-        Data::Absent
-    } else {
-        Data::Unknown
     }
 }

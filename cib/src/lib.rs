@@ -6,6 +6,7 @@ pub mod acl;
 pub mod addresses;
 pub mod agents;
 mod by_node;
+pub mod data;
 pub mod dates;
 pub mod decode;
 pub mod describe;

@@ -32,7 +32,7 @@ pub use protocol::successor::Successor;
 pub use protocol::{
     agents, command, confirmation, copies, disclosure, electorate, entry, generation, host, ids,
     input, journal, level, message, pause, record, request, settings, sides, software, tolerance,
-    unsupported, v2, view,
+    unfenced, unsupported, v2, view,
 };
 use protocol::{attributes, cause};
 

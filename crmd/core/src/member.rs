@@ -220,6 +220,13 @@ impl Local {
 
     pub(crate) fn configuration_changed(&mut self) {
         self.facts.options = Options::of(&self.facts.state.cib, self.facts.now.wall_s);
+        let Facts {
+            state,
+            options,
+            now,
+            ..
+        } = &self.facts;
+        self.facts.without_fencing.stakes = state.stakes_in(&state.cib, options, now.wall_s);
         let devices = Devices::of(&self.facts.state.cib);
         let have_devices_changed = devices.setup != self.facts.devices.setup;
         self.facts.devices = devices;

@@ -105,7 +105,7 @@ impl Node {
     /// If the snapshot cannot be read; nothing is changed then.
     pub fn install_snapshot(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
         self.local.facts.state = Replicated::restore(snapshot)?;
-        self.local.facts.possible_starts = Default::default();
+        self.local.facts.without_fencing.possible_starts = Default::default();
         self.due_ms = None;
         self.local.quarantine.end();
         let (facts, out) = (&self.local.facts, &mut self.local.out);
@@ -921,6 +921,7 @@ impl Node {
         self.local.tell_supported_level();
         self.local.tell_tolerance();
         self.local.tell_quorum();
+        self.local.tell_terms();
         self.local.wiring_step();
         self.local
             .greetings
@@ -932,8 +933,9 @@ impl Node {
         self.requests_tick();
         self.quarantine_step();
         for _ in 0..ROUNDS {
-            if let Some(counts) = self.local.facts.possible_starts.renewed(&self.local.facts) {
-                self.local.facts.possible_starts = counts;
+            let facts = &mut self.local.facts;
+            if let Some(counts) = facts.without_fencing.possible_starts.renewed(facts) {
+                facts.without_fencing.possible_starts = counts;
             }
             self.local.keep_own_lease();
             self.local.sides_step();

@@ -25,6 +25,7 @@ pub mod sides;
 pub mod software;
 pub(crate) mod successor;
 pub mod tolerance;
+pub mod unfenced;
 pub mod unsupported;
 pub mod v2;
 pub mod view;

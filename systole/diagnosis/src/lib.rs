@@ -21,6 +21,7 @@ mod restarts;
 pub mod rolling;
 mod settled_state;
 pub mod status;
+pub mod takeover;
 pub mod triggers;
 pub mod verification;
 pub mod view;

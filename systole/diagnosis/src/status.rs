@@ -61,7 +61,7 @@ pub use fencing::{Fenceable, Now, cost_of_losing, loss_costs, wiring};
 use loss::Loss;
 pub use loss::LossCost;
 pub use loss::proves_too_little;
-pub use lost_voters::has_plain_majority;
+pub use lost_voters::{has_plain_majority, rules as quorum_rules};
 pub use network::is_cut;
 use network::{Cut, DownLink, Link};
 pub(crate) use problems::can_fence;
@@ -724,13 +724,14 @@ impl Answer {
             problems.extend(apparent.into_iter().map(problems::of_concern));
         }
         let policy = view.summary.options.no_quorum_policy;
-        let mut notes = loss.as_ref().map_or_else(Vec::new, |l| {
-            l.notes(
-                policy,
-                is_paused || is_weakness_told && pair.is_some(),
-                &fencing.unproven,
-            )
-        });
+        let forecast = live.filter(|_| loss.as_ref().is_some_and(Loss::invites_forecast));
+        let forecast =
+            forecast.and_then(|live| crate::takeover::of_cluster(cib, view, live, rules?, now_s));
+        let is_told = is_paused || (is_weakness_told || forecast.is_some()) && pair.is_some();
+        let mut notes = loss
+            .as_ref()
+            .map_or_else(Vec::new, |l| l.notes(policy, is_told, &fencing.unproven));
+        notes.extend(forecast.map(|it| it.note));
         notes.splice(..0, copies::risks(cib));
         // A file does not say who votes, and knows no witness.
         let rooms = match live.is_some() && cluster.quorum && !is_limited {

@@ -1,18 +1,14 @@
 //! The declaration that a cluster has no fencing on purpose, and whether it still holds.
 //!
-//! It changes only what people are told: no daemon reads it. It must never hold while a resource may have data.
+//! It changes what people are told, and lets a pair with `takeover-without-fencing=two-node` take over. It must never hold while a resource may have data.
 
-use crate::view::in_service::is_device;
 use cib::Element;
-use ocf_agents::data::{Data, data};
-use scheduler::{
-    base_name,
-    view::{Kind, Resource, ResourceIndex, View},
-};
+use crmd_core::unfenced::{self, Holding};
+use scheduler::view::{ResourceIndex, View};
 use std::{collections::BTreeSet, fmt};
 
 /// The cluster property that holds the declaration. Its value is [`Waiver::value`].
-pub const PROPERTY: &str = "systole-fencing-waived";
+pub const PROPERTY: &str = unfenced::WAIVER;
 
 /// The value of [`PROPERTY`] if the user's word was needed for no resource.
 const NO_SERVERS: &str = "true";
@@ -46,20 +42,23 @@ impl Waiver {
     /// Returns the declaration in a document, whether it holds or not.
     #[must_use]
     pub fn find(document: &Element) -> Option<Self> {
-        let words = crate::copies::property(document, PROPERTY)?.split_whitespace();
-        let servers = words.filter(|word| *word != NO_SERVERS);
-        Some(Self {
-            servers: servers.map(str::to_owned).collect(),
-        })
+        let mut servers = unfenced::waived(document)?;
+        servers.remove(NO_SERVERS);
+        Some(Self { servers })
     }
 
     /// Returns the declaration that the present servers have no data, as far as that is for the user to say.
     #[must_use]
     pub fn of(view: &View) -> Self {
-        let parts = view.top.iter().flat_map(|top| parts(view, *top));
-        let open = parts.filter(|part| data(&part.agent) == Data::Unknown);
+        let open = view
+            .top
+            .iter()
+            .flat_map(|top| match Holding::of(view, *top) {
+                Some(Holding::Servers(all)) => all,
+                _ => Vec::new(),
+            });
         Self {
-            servers: open.map(entry).collect(),
+            servers: open.map(|(entry, _)| entry).collect(),
         }
     }
 
@@ -87,19 +86,16 @@ impl Waiver {
     }
 
     fn obstacle(&self, view: &View, top: ResourceIndex) -> Option<Obstacle> {
-        let service = view.resources.get(top).filter(|it| !it.removed)?;
-        let with = |kind| parts(view, top).filter(move |part| data(&part.agent) == kind);
-        let cause = if service.kind == Kind::Bundle {
-            Cause::Bundle
-        } else if service.promotable {
-            Cause::Promotable
-        } else if let Some(part) = with(Data::Assumed).next() {
-            Cause::Agent(part.agent.clone())
-        } else {
-            let new = with(Data::Unknown).find(|part| !self.servers.contains(&entry(part)))?;
-            Cause::Undeclared(new.agent.clone())
+        let cause = match Holding::of(view, top)? {
+            Holding::Servers(all) => {
+                let mut all = all.into_iter();
+                Cause::Undeclared(all.find(|(entry, _)| !self.servers.contains(entry))?.1)
+            }
+            Holding::Agent(agent) => Cause::Agent(agent),
+            Holding::Bundle => Cause::Bundle,
+            _ => Cause::Promotable,
         };
-        let service = service.id.clone();
+        let service = view.resources.get(top)?.id.clone();
         Some(Obstacle { service, cause })
     }
 }
@@ -145,21 +141,9 @@ impl fmt::Display for Obstacle {
     }
 }
 
-/// The configured primitives of a resource, without fence devices.
-fn parts(view: &View, top: ResourceIndex) -> impl Iterator<Item = &Resource> {
-    let all = view.primitives(top).into_iter();
-    all.filter_map(|at| view.resources.get(at))
-        .filter(|part| !part.removed && !is_device(part))
-}
-
-fn entry(part: &Resource) -> String {
-    let agent = part.agent.replace(char::is_whitespace, "_");
-    format!("{}={agent}", base_name(&part.id))
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use ocf_agents::data::{Data, data};
 
     #[test]
     fn only_known_agents_are_taken_to_have_no_data() {

@@ -39,6 +39,8 @@ const OF_CONTROLD: &[Setting] = &[
     cluster::STALL_TOLERANCE,
     cluster::LAST_MAN_STANDING,
     cluster::LOST_VOTER_POLICY,
+    cluster::TAKEOVER_WAIT_LIMIT,
+    cluster::TAKEOVER_WITHOUT_FENCING,
     cluster::HOLD_FEATURE_LEVEL,
 ];
 

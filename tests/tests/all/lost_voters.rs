@@ -227,6 +227,28 @@ fn a_pair_that_ignores_the_quorum_serves_on_both_sides_and_reunites() {
 
 #[test]
 #[ignore = "needs a lab"]
+fn a_pair_without_fencing_or_data_takes_over_but_not_after_a_boot() {
+    let Some(cluster) = pair_without_fencing() else {
+        return;
+    };
+    cluster.run("crm_attribute -n takeover-without-fencing -v two-node");
+    let status = |words| shows(&cluster, "beta", "systole status", words);
+    status("no other takes its services over");
+    cluster.configure(&WEB.replace("Audited", "Dummy"), "");
+    status("another runs its services after about");
+    splits_and_reunites(&cluster, |_, _| {});
+
+    for node in PAIR {
+        cluster.lab.must("off", &[node, "--keep"]);
+    }
+    cluster.lab.must("on", &["beta"]);
+    status("beta starts nothing");
+    let place = cluster.lab.sh("beta", "crm_resource --locate -r web").text;
+    assert!(!place.contains("running on: beta"), "{place}");
+}
+
+#[test]
+#[ignore = "needs a lab"]
 fn two_nodes_that_were_wrongly_declared_down_reunite_without_a_reboot() {
     let Some(cluster) = pair_without_fencing() else {
         return;

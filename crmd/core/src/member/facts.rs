@@ -17,7 +17,7 @@ use super::{
     },
     fencing::{devices::Devices, evidence::Evidence, own_access::OwnAccess, pauses::PauseEnds},
     holds::Holds,
-    isolation::possible_starts::PossibleStarts,
+    isolation::terms::WithoutFencing,
     log::{evaluate, state::Replicated},
     peers::{
         clocks::Clocks,
@@ -98,7 +98,7 @@ pub(crate) struct Facts {
     pub(crate) evidence: Evidence,
     pub(crate) own_access: OwnAccess,
     pub(crate) pause_ends: PauseEnds,
-    pub(crate) possible_starts: PossibleStarts,
+    pub(crate) without_fencing: WithoutFencing,
 }
 
 impl Facts {
@@ -110,7 +110,7 @@ impl Facts {
         self.evidence.check()?;
         self.split_brain.check(self.state.quarantined.is_some())?;
         self.pause_ends.check(&self.state.pauses)?;
-        self.possible_starts.check(self)?;
+        self.without_fencing.possible_starts.check(self)?;
         let obeyed = self.obeyed.as_ref().map(|(term, _)| *term);
         let holds = obeyed.max(self.leads) <= Some(self.executor.term());
         ensure(holds, "the executor knows the latest term")
@@ -157,7 +157,7 @@ impl Facts {
             is_log_writable: false,
             evidence: Evidence::default(),
             pause_ends: PauseEnds::default(),
-            possible_starts: PossibleStarts::default(),
+            without_fencing: WithoutFencing::default(),
         }
     }
 

@@ -152,6 +152,7 @@ impl Scene {
             raft: &self.raft,
             every_side_serves: false,
             may_heed_quorum_soon: false,
+            pair_goes_on: false,
         }
     }
 

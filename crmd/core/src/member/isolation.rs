@@ -2,5 +2,6 @@
 
 mod minority;
 pub(crate) mod no_quorum;
-pub(super) mod possible_starts;
+mod possible_starts;
 pub(crate) mod recovery_without_fencing;
+pub(super) mod terms;

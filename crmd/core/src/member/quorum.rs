@@ -6,7 +6,8 @@
 //! | three or more, `last-man-standing=false` | all members | nothing | if only two members run resources |
 //! | three or more, `last-man-standing=true` | those that run, up to seven | a half, a group, or the last node | likewise, and while most are away |
 //!
-//! A person's takeover works in all of them, and so does `no-quorum-policy=ignore` without fencing.
+//! A person's takeover works in all of them, and so does `no-quorum-policy=ignore` without fencing. A pair without fencing or data can be
+//! asked to go on too.
 
 use crate::{
     attributes::Attribute,
@@ -87,6 +88,8 @@ pub(crate) struct Quorum<'a> {
     pub(crate) every_side_serves: bool,
     /// Entries that may have been committed change the configuration to one that does not say so.
     pub(crate) may_heed_quorum_soon: bool,
+    /// The cluster is a pair whose nodes take over without a proof, and no entry that may have been committed ends that.
+    pub(crate) pair_goes_on: bool,
 }
 
 impl<'a> Quorum<'a> {
@@ -169,16 +172,13 @@ impl<'a> Quorum<'a> {
     }
 
     /// Whether the options ask every side to serve, without fencing and whatever its size. A node that has left or was
-    /// fenced knows that the others went on, and may have changed them.
+    /// fenced knows that the others went on, and may have changed them. With `two-node`, a node that has booted has yet to see the other.
     pub(crate) fn ignores_quorum(&self) -> bool {
-        self.every_side_serves
+        let own = || self.roster.members.get(self.roster.me());
+        let by_policy = self.every_side_serves
             && !self.may_heed_quorum_soon
-            && self.log.continues()
-            && self
-                .roster
-                .members
-                .get(self.roster.me())
-                .is_some_and(MemberState::is_active)
+            && own().is_some_and(MemberState::is_active);
+        (by_policy || self.pair_goes_on && self.roster.is_admitted()) && self.log.continues()
     }
 
     /// Whether these members could take themselves for a majority, together with those whose removal they have missed.

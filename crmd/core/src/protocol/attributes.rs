@@ -8,6 +8,7 @@ use crate::{
     entry::SbdDaemon,
     ids::{Incarnation, Index, NodeName, RaftId, Stamp},
     level::Level,
+    unfenced::Told,
     view::{Awaited, Concern, Wait},
 };
 use cib::fencing::Action;
@@ -55,7 +56,8 @@ const UNHEARD: &str = "private:systole-unheard";
 const UNSEEN: &str = "private:systole-unseen";
 const WAITS: &str = "private:systole-waits";
 const WATCHDOG: &str = "private:systole-watchdog";
-const WITHOUT_QUORUM: &str = "private:systole-without-quorum";
+pub(crate) const WITHOUT_FENCING: &str = "private:systole-without-fencing";
+pub(crate) const WITHOUT_QUORUM: &str = "private:systole-without-quorum";
 
 /// The value of [`WithoutQuorum::RunsOn`].
 const RUNS_ON: &str = "runs-on";
@@ -158,17 +160,25 @@ pub(crate) enum Attribute {
     Waits(Vec<Wait>),
     /// This node's watchdog runs, so the node runs nothing any more this long after it was last heard.
     WatchdogMs(Option<u64>),
+    /// On what terms it takes over, while fencing is disabled. The tools read this.
+    WithoutFencing(Option<Told>),
     /// What this node would do without a quorum, if it runs anything.
     WithoutQuorum(Option<WithoutQuorum>),
 }
 
 /// What a node would do with its resources if it lost the quorum.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum WithoutQuorum {
     /// It would stop them all within this time.
     StopsWithinMs(u64),
     /// Some would keep running.
     RunsOn,
+}
+
+impl WithoutQuorum {
+    pub(crate) fn read(text: &str) -> Self {
+        text.parse().map_or(Self::RunsOn, Self::StopsWithinMs)
+    }
 }
 
 impl Attribute {
@@ -222,6 +232,7 @@ impl Attribute {
             Self::Unseen(resources) => (UNSEEN, list(resources)),
             Self::Waits(all) => (WAITS, (!all.is_empty()).then_some(all).and_then(json)),
             Self::WatchdogMs(ms) => (WATCHDOG, ms.map(text)),
+            Self::WithoutFencing(told) => (WITHOUT_FENCING, told.and_then(json)),
             Self::WithoutQuorum(plan) => (
                 WITHOUT_QUORUM,
                 plan.map(|plan| match plan {
@@ -450,8 +461,7 @@ impl<'a> Published<'a> {
 
     /// A value that cannot be read promises no stop.
     pub(crate) fn without_quorum(self) -> Option<WithoutQuorum> {
-        let stops_ms = self.get(WITHOUT_QUORUM)?.parse();
-        Some(stops_ms.map_or(WithoutQuorum::RunsOn, WithoutQuorum::StopsWithinMs))
+        self.get(WITHOUT_QUORUM).map(WithoutQuorum::read)
     }
 
     /// Whether the node has expressly said [`WithoutQuorum::RunsOn`]. Only then may it keep its resources.

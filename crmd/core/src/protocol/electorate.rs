@@ -2,7 +2,10 @@
 //! same answer. No other code works out a majority.
 
 use crate::{
+    attributes::{WITHOUT_FENCING, WITHOUT_QUORUM, WithoutQuorum},
     ids::NodeName,
+    request::PRIVATE,
+    unfenced::Told,
     view::{KEEPS_VOTES, MemberView, NodeView, PLAIN_MAJORITY},
 };
 use std::collections::BTreeSet;
@@ -231,6 +234,10 @@ pub struct Rules {
     pub has_plain_majority: bool,
     /// A daemon says it only if the number of members does not show it, and release 0.4.0 never does.
     keeps_votes: Option<bool>,
+    /// On what terms the cluster takes over, if fencing is disabled. Release 0.5.0 does not say.
+    pub unfenced: Option<Told>,
+    /// What the slowest node would do without a quorum, if any runs something.
+    slowest: Option<WithoutQuorum>,
 }
 
 impl Rules {
@@ -241,9 +248,23 @@ impl Rules {
             let mut own = attributes.iter().filter(|(of, ..)| **of == *node);
             own.find_map(|(_, name, value)| (name == wanted).then_some(value))
         };
+        let bare = |name: &'static str| name.trim_start_matches(PRIVATE);
+        let plans = attributes.iter().filter(|it| it.1 == bare(WITHOUT_QUORUM));
         Self {
+            unfenced: value(bare(WITHOUT_FENCING)).and_then(|it| serde_json::from_str(it).ok()),
+            slowest: plans.map(|it| WithoutQuorum::read(&it.2)).max(),
             has_plain_majority: value(PLAIN_MAJORITY).is_some(),
             keeps_votes: value(KEEPS_VOTES).and_then(|value| value.parse().ok()),
+        }
+    }
+
+    /// How long the slowest node would need for its stops without a quorum; `None`: one would leave something running.
+    #[must_use]
+    pub fn stops_ms(self) -> Option<u64> {
+        match self.slowest {
+            None => Some(0),
+            Some(WithoutQuorum::StopsWithinMs(ms)) => Some(ms),
+            Some(WithoutQuorum::RunsOn) => None,
         }
     }
 

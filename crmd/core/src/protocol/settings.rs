@@ -22,6 +22,11 @@ cib::with_core_timeouts! {
     }
 }
 
+/// The most time that a peer gets, after a stall as long as the tolerance, to connect again and be heard.
+const RETURNING_MS: u64 = 1_000;
+/// A stall is noted if it takes one in this many of the tolerance. The time for returning is the same share.
+pub(crate) const SHARE: u64 = 6;
+
 /// The times that follow the cluster option `stall-tolerance`, because the configuration file does not fix them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Follows {
@@ -34,6 +39,12 @@ pub struct Follows {
 }
 
 impl Settings {
+    /// After how much silence a member is lost, if this much is tolerated.
+    pub(crate) fn failure_timeout_for(&self, tolerance_ms: u64) -> u64 {
+        let least_ms = 2 * self.heartbeat_interval_ms;
+        tolerance_ms + (tolerance_ms / SHARE).min(RETURNING_MS).max(least_ms)
+    }
+
     /// Lets the times follow the stall tolerance. A grace that differs from its default stays as it is.
     #[must_use]
     pub fn following(self) -> Self {

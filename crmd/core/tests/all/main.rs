@@ -30,5 +30,6 @@ mod stage;
 mod stories;
 mod successors;
 mod tickets;
+mod unfenced;
 mod unseen;
 mod witness;

@@ -79,6 +79,16 @@ const ELSEWHERE: &[(Setting, &str, &str)] = &[
         "priority_fencing_delay_takes_the_place_of_the_usual_wait",
     ),
     (
+        cluster::TAKEOVER_WAIT_LIMIT,
+        "crmd/core/tests/all/unfenced.rs",
+        "a_limit_bounds_the_wait_of_a_majority",
+    ),
+    (
+        cluster::TAKEOVER_WITHOUT_FENCING,
+        "crmd/core/tests/all/unfenced.rs",
+        "a_majority_waits_briefly_only_if_it_is_asked_to_and_has_little_to_lose",
+    ),
+    (
         cluster::SHUTDOWN_ESCALATION,
         "systole/commands/src/cluster/drain.rs",
         "the_cluster_says_how_long_leaving_may_take",

@@ -7,7 +7,11 @@ use cib::{
 };
 use clap::Args;
 use client::{Failure, exit, source::Source, time};
-use diagnosis::waiver::{PROPERTY, Waiver};
+use diagnosis::{
+    status::{self, Now},
+    takeover,
+    waiver::{PROPERTY, Waiver},
+};
 use scheduler::view::View;
 use serde_json::json;
 
@@ -66,7 +70,7 @@ impl Waive {
             "This cluster has no fencing on purpose. That lapses when a service with data is added. \
              To take it back: systole fence waive --undo",
         );
-        report.line(&after_a_loss(&view));
+        report.line(&forecast(source).unwrap_or_else(|| after_a_loss(&view)));
         Ok(())
     }
 }
@@ -101,7 +105,15 @@ fn refuse_unfit(waiver: &Waiver, view: &View) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What the present options mean if a node is lost.
+/// What a running cluster now does if a node is lost.
+fn forecast(source: &mut Source) -> Option<String> {
+    let Now { cib, view, live } = Now::look(source).ok()?;
+    let rules = status::quorum_rules(source)?;
+    let forecast = takeover::of_cluster(&cib, &view, &live, rules, time::now_s())?;
+    Some(forecast.note.to_string())
+}
+
+/// What the options of a file mean if a node is lost.
 fn after_a_loss(view: &View) -> String {
     let option = NO_QUORUM_POLICY.name;
     match view.summary.options.no_quorum_policy {

@@ -242,6 +242,11 @@ impl Loss {
         costs.collect()
     }
 
+    /// Whether another node is there to take over. If too many are away for that, another note says so.
+    pub(super) fn invites_forecast(&self) -> bool {
+        self.of_two || !self.without_quorum && !self.nothing_runs && self.asked.len() > 1
+    }
+
     /// The two nodes of a cluster in which neither would take over from the other.
     pub(super) fn helpless_pair(&self) -> Option<&[String]> {
         (self.without_quorum && self.of_two).then_some(&self.asked)

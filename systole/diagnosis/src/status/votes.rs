@@ -40,7 +40,9 @@ impl Votes {
         let (mut electorate, mut voteless) = (Electorate::default(), Vec::new());
         if let Some(live) = live.filter(|live| full_members(live).any(|m| m.votes)) {
             electorate = Electorate::of(live, rules);
-            electorate.ignores_quorum = lost_voters::every_side_serves(view, live);
+            electorate.ignores_quorum = lost_voters::every_side_serves(view, live)
+                || live.continues_without_voters == Some(true)
+                    && rules.unfenced.is_some_and(|it| it.pair_goes_on);
             let away = full_members(live).filter(|m| !m.votes && !m.is_here());
             let counted = away.filter(|_| electorate.keeps_votes && electorate.votes() <= 2);
             voteless.extend(counted.map(|m| m.node.to_string()));

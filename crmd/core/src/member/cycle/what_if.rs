@@ -2,7 +2,7 @@
 
 use crate::{
     document::{Standing, has_unfencing, standing_marks, without_fencing},
-    recovery_without_fencing::{leaves_running, without_instance},
+    recovery_without_fencing::{leaves_running, stop_ms, without_instance},
 };
 use cib::Element;
 use scheduler::{NoQuorum, Options};
@@ -19,7 +19,7 @@ pub fn lost(cib: &Element, node: &str, now_s: i64) -> Element {
         && match options.no_quorum {
             NoQuorum::Ignore => false,
             NoQuorum::Freeze => true,
-            policy => runs_on(cib, policy, node, now_s),
+            _ => stops_ms(cib, node, now_s).is_none(),
         };
     let standing = if is_held {
         Standing::Held
@@ -46,8 +46,9 @@ pub fn of_single_node(cib: Element) -> Element {
     }
 }
 
-/// Whether a member without a quorum would leave anything running.
-fn runs_on(cib: &Element, policy: NoQuorum, node: &str, now_s: i64) -> bool {
+/// How long the stops of a member without a quorum may take; `None`: it would leave something running.
+#[must_use]
+pub fn stops_ms(cib: &Element, node: &str, now_s: i64) -> Option<u64> {
     let mut alone = cib.clone();
     alone.set_attr("have-quorum", "0");
     let mut running = BTreeSet::new();
@@ -64,7 +65,9 @@ fn runs_on(cib: &Element, policy: NoQuorum, node: &str, now_s: i64) -> bool {
     }
     let decision = scheduler::schedule(&alone, now_s);
     let running: BTreeSet<&str> = running.iter().map(|name| without_instance(name)).collect();
-    leaves_running(policy, &decision, node, &running)
+    let policy = Options::of(cib, now_s).no_quorum;
+    (!leaves_running(policy, &decision, node, &running))
+        .then(|| decision.graph.longest(|action| stop_ms(action, node)))
 }
 
 fn states(cib: &mut Element) -> impl Iterator<Item = &mut Element> {

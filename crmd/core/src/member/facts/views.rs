@@ -61,6 +61,8 @@ impl Facts {
             may_heed_quorum_soon: self
                 .change_in_doubt()
                 .is_some_and(|change| change.heeds_quorum),
+            pair_goes_on: self.pair_goes_on()
+                && self.change_in_doubt().is_none_or(|it| it.lets_pair_go_on),
         }
     }
 

@@ -352,7 +352,8 @@ impl Facts {
     /// Whether the policy lets the resources run on without a quorum.
     pub(crate) fn runs_on_by_policy(&self) -> bool {
         // A host that is shutting down stops its services in any case.
-        let goes_on = matches!(self.options.no_quorum, NoQuorum::Freeze | NoQuorum::Ignore);
+        let goes_on = matches!(self.options.no_quorum, NoQuorum::Freeze | NoQuorum::Ignore)
+            || self.quorum().ignores_quorum();
         goes_on && !self.is_leaving(self.me()) && !self.permits().must_stop()
     }
 

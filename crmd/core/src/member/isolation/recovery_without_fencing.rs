@@ -22,9 +22,6 @@ use std::collections::BTreeSet;
 /// Delay while fencing is enabled: the answer is needed only if fencing is disabled later, so several changes can be
 /// combined.
 const LAZY_MS: u64 = 5_000;
-/// A lost node gets one more stop budget for each resource that it may have started unseen, but at most this many: it
-/// had only one lease to start them, and a configuration may have hundreds that are switched off.
-const MOST_UNSEEN_STOPS: u64 = 3;
 
 /// The scheduler run that finds out what this node would do without a quorum.
 #[derive(Clone, Debug, Default)]
@@ -81,7 +78,7 @@ fn is_stop(action: &Action, node: &str) -> bool {
 }
 
 /// How long an action may take on a node without a quorum: it executes only its own stops and demotes.
-pub(super) fn stop_ms(action: &Action, node: &str) -> u64 {
+pub(crate) fn stop_ms(action: &Action, node: &str) -> u64 {
     let demote = action.operation == "demote" && action.node.as_deref() == Some(node);
     if !is_stop(action, node) && !demote {
         return 0;
@@ -241,12 +238,13 @@ impl Facts {
             Some(WithoutQuorum::RunsOn) => return Fate::RunsOn,
         };
         let heard_ms = self.membership.peer(node).map_or(0, |p| p.heard_ms);
-        let s = &self.settings;
-        let unseen = self.possible_starts.on(self, node);
-        let unseen_ms = s.stop_budget_ms * unseen.min(MOST_UNSEEN_STOPS);
-        let budget_ms = s.stop_budget_ms.max(stops_ms) + unseen_ms;
-        let grace_ms = s.quorum_grace_ms + self.others_tolerance_ms();
-        Fate::StopsBy(heard_ms + s.lease_ms + grace_ms + budget_ms)
+        if self.pair_goes_on() {
+            // The other node stops nothing, so there is nothing to wait for.
+            return Fate::StopsBy(heard_ms);
+        }
+        let unseen = self.without_fencing.possible_starts.on(self, node);
+        let times = self.takeover_times();
+        Fate::StopsBy(heard_ms.saturating_add(self.terms().wait_ms(times, stops_ms, unseen)))
     }
 
     /// How long the resources of a lost node still have to wait before they start elsewhere.

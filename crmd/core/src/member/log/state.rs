@@ -28,6 +28,7 @@ use crate::{
     recent::Recent,
     status::HeldStatus,
     tolerance::Tolerance,
+    unfenced::Choice,
     v2::Entry,
 };
 use cib::{Element, fencing::Action};
@@ -199,6 +200,8 @@ pub struct Replicated {
     pub(crate) fixed_positions: Vec<RaftId>,
     /// `last-man-standing` is false.
     pub(crate) plain_majority: bool,
+    /// The last value of `takeover-without-fencing`.
+    pub(crate) without_fencing: Choice,
 }
 
 /// The reason for a quarantine in which nothing of the state is trusted (safety.md, 18). Snapshots hold these words.
@@ -264,6 +267,8 @@ pub struct Snapshot {
     fixed_positions: Vec<RaftId>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     plain_majority: bool,
+    #[serde(default, skip_serializing_if = "Choice::is_wait")]
+    without_fencing: Choice,
 }
 
 /// Why a snapshot was rejected.
@@ -315,6 +320,7 @@ impl Default for Replicated {
             cut_off: CutOff::default(),
             fixed_positions: Vec::new(),
             plain_majority: false,
+            without_fencing: Choice::Wait,
         }
     }
 }
@@ -347,6 +353,7 @@ impl Replicated {
         self.sort_members();
         self.trace_lineage(entry, is_of_remote || only_forgets);
         self.trace_quorum(entry);
+        self.without_fencing = self.choice_with(&self.cib);
         has_changed
     }
 
@@ -794,6 +801,7 @@ impl Replicated {
             cut_off: self.cut_off.clone(),
             fixed_positions: self.fixed_positions.clone(),
             plain_majority: self.plain_majority,
+            without_fencing: self.without_fencing,
         };
         serde_json::to_vec(&snapshot).unwrap_or_default()
     }
@@ -852,6 +860,7 @@ impl Replicated {
             cut_off: s.cut_off,
             fixed_positions: s.fixed_positions,
             plain_majority: s.plain_majority,
+            without_fencing: s.without_fencing,
         };
         state.sort_members();
         state.proven.complete(&state.fencing, &state.cib);

@@ -12,6 +12,7 @@ use crate::{
     member::{fencing::devices::Devices, peers::raft_view::Raft},
     pause::{Pause, PauseChange},
     state::Replicated,
+    unfenced::Terms,
     v2::Entry,
 };
 use cib::Element;
@@ -36,6 +37,8 @@ pub(crate) struct Change {
     pub(crate) allows_shots: bool,
     /// It does not ask every side to serve.
     pub(crate) heeds_quorum: bool,
+    /// It lets one node of a pair take over without a proof.
+    pub(crate) lets_pair_go_on: bool,
 }
 
 impl Pending {
@@ -100,7 +103,10 @@ impl Change {
             let reason = by_devices.or_else(|| spared_by(cib, &options, unmanaged, node))?;
             Some((node.clone(), reason))
         });
+        let stakes = log.stakes_in(cib, &options, wall_s);
+        let terms = Terms::new(&options, log.choice_with(cib), stakes.as_ref());
         Self {
+            lets_pair_go_on: terms.lets_pair_go_on(),
             spares: spares.collect(),
             allows_shots: unmanaged.lets_fence(&options) && !has_other_devices,
             heeds_quorum: options.fencing || options.no_quorum != NoQuorum::Ignore,

@@ -5,15 +5,12 @@ use crate::{
     broken::{self, Breakage},
     command::Severity,
     ids::NodeName,
+    settings::SHARE,
     v2::Command,
     view::Stall,
 };
 use std::collections::BTreeMap;
 
-/// The most time that a peer gets, after a stall as long as the tolerance, to connect again and be heard.
-const RETURNING_MS: u64 = 1_000;
-/// A stall is noted if it takes one in this many of the tolerance. The time for returning is the same share.
-const SHARE: u64 = 6;
 /// A stall is remembered for this long.
 const REMEMBERED_MS: u64 = 3_600_000;
 /// So many stalls of one node are remembered: the last, and the longest ones.
@@ -37,19 +34,16 @@ impl Membership {
     pub(crate) fn failure_timeout_ms(&self) -> u64 {
         let tolerance_ms = self.tolerance_ms();
         let tolerance_ms = tolerance_ms.filter(|_| !broken::is(Breakage::StallIsALoss));
-        tolerance_ms.map_or(self.settings.failure_timeout_ms, |ms| self.timeout_for(ms))
+        tolerance_ms.map_or(self.settings.failure_timeout_ms, |ms| {
+            self.settings.failure_timeout_for(ms)
+        })
     }
 
     /// The same at most, on any member.
     pub(crate) fn longest_timeout_ms(&self) -> u64 {
         let bound_ms = Some(self.tolerance.bound_ms).filter(|ms| *ms > 0);
-        let longest_ms = bound_ms.map_or(0, |ms| self.timeout_for(ms));
+        let longest_ms = bound_ms.map_or(0, |ms| self.settings.failure_timeout_for(ms));
         longest_ms.max(self.failure_timeout_ms())
-    }
-
-    fn timeout_for(&self, tolerance_ms: u64) -> u64 {
-        let least_ms = 2 * self.settings.heartbeat_interval_ms;
-        tolerance_ms + (tolerance_ms / SHARE).min(RETURNING_MS).max(least_ms)
     }
 
     /// How long a life may be silent if something else speaks for its end.

@@ -369,6 +369,11 @@ fn founding_line(quorum: &Quorum<'_>, proposal: &Proposal) -> String {
         (false, false) => format!(
             "{begins} without {absent}; changes that were made only there will be set aside"
         ),
+        (false, true) if !quorum.every_side_serves => {
+            format!(
+                "{begins} without {absent}, UNPROVEN, as takeover-without-fencing=two-node asks"
+            )
+        }
         (false, true) => format!(
             "{begins} without {absent}, UNPROVEN, as stonith-enabled=false and no-quorum-policy=ignore ask"
         ),
