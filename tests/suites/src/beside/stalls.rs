@@ -97,17 +97,22 @@ enum Fault {
     Switch,
     /// The node that serves is lost by this command of the lab, which records this event.
     Loss(&'static str, &'static str),
+    /// The node that serves is the coordinator too, and loses its power.
+    CoordinatorLoss,
 }
 
-const FAULTS: [(&str, Fault); 5] = [
+/// The node is kept off: a lab's node boots so fast that it could take the service back.
+const POWER_LOSS: (&str, &str) = ("off --keep", "fence-request");
+
+const FAULTS: [(&str, Fault); 6] = [
     ("longest freeze ridden out", Fault::Freeze),
     ("longest outage of the switch ridden out", Fault::Switch),
     ("failover: processes killed", Fault::Loss("kill", "crash")),
     (
         "failover: power lost, the device says so",
-        // It is kept off: a lab's node boots so fast that it could take the service back.
-        Fault::Loss("off --keep", "fence-request"),
+        Fault::Loss(POWER_LOSS.0, POWER_LOSS.1),
     ),
+    ("failover: the coordinator's power lost", Fault::CoordinatorLoss),
     (
         "failover: silent, the device says \"on\"",
         Fault::Loss("silence", "silence"),
@@ -180,8 +185,10 @@ fn measure(
     runs: u32,
     up: impl Fn() -> Result<Cluster, String>,
 ) -> Result<String, String> {
-    if let Fault::Loss(command, event) = fault {
-        return up()?.failovers(command, event, runs);
+    match fault {
+        Fault::Loss(command, event) => return up()?.failovers(command, event, runs),
+        Fault::CoordinatorLoss => return up()?.losses_of_coordinator(runs),
+        Fault::Freeze | Fault::Switch => {}
     }
     let mut longest = "none".to_owned();
     for ms in STALLS_MS {
@@ -259,6 +266,34 @@ impl Cluster {
             times_ms.push(self.failover_ms(command, event)?);
         }
         Ok(summary(times_ms))
+    }
+
+    fn losses_of_coordinator(&self, runs: u32) -> Result<String, String> {
+        let mut times_ms = Vec::new();
+        for _ in 0..runs {
+            // With keepalived, the node that serves is the only one that leads.
+            if !matches!(self.contender, Contender::Keepalived) {
+                let coordinator = self.coordinator()?;
+                let moves = format!("crm_resource --move -r service --node {coordinator}");
+                // It is refused if the service is there already.
+                self.side.run(coordinator, &moves);
+                wait(LIMIT, || self.serving().is_ok_and(|it| it == coordinator));
+                self.side.run(coordinator, "crm_resource --clear -r service");
+                sleep(CALM);
+                if self.serving()? != self.coordinator()? {
+                    return Err("the service does not run on the coordinator".to_owned());
+                }
+            }
+            times_ms.push(self.failover_ms(POWER_LOSS.0, POWER_LOSS.1)?);
+            self.recover()?;
+        }
+        Ok(summary(times_ms))
+    }
+
+    fn coordinator(&self) -> Result<&'static str, String> {
+        let said = self.side.run(NODES[0], "crmadmin -D").text;
+        let named = NODES.into_iter().find(|it| said.contains(it));
+        named.ok_or_else(|| format!("no coordinator: {said}"))
     }
 
     fn rides_out(&self, fault: Fault, ms: u64) -> Result<bool, String> {
