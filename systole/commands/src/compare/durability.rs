@@ -27,8 +27,7 @@ pub(super) fn redis(persistence: &Persistence) -> Vec<Remark> {
         }
     };
     let next = format!(
-        "unless it is only a cache, put 'appendonly yes' and 'appendfsync always' into {}. Redis then ignores its snapshot, so on each node that has data, first start it and run \
-         'redis-cli config set appendonly yes'",
+        "unless it is only a cache, put 'appendonly yes' and 'appendfsync always' into {}, and restart the service if it runs",
         persistence.config.display()
     );
     vec![warning(lost, next)]
