@@ -19,6 +19,7 @@ mod scripts;
 mod shared_storage;
 mod summary;
 mod surroundings;
+mod takeover;
 
 use cib::{Element, options::cluster};
 use clap::Parser;
@@ -137,6 +138,7 @@ pub(crate) struct CorosyncSettings {
 pub(crate) fn corosync_conf(text: &str) -> CorosyncSettings {
     let mut found = found::Found::default();
     corosync::read(text, &mut found);
+    let choice = takeover::Old::of(&found, Stack::Corosync).choice();
     let tolerance_ms = found
         .tolerance
         .map(|(ms, _)| document::closest_tolerance_ms(ms));
@@ -145,6 +147,7 @@ pub(crate) fn corosync_conf(text: &str) -> CorosyncSettings {
             .last_man_standing
             .then(|| (cluster::LAST_MAN_STANDING.name, "true".to_owned())),
         tolerance_ms.map(|ms| (cluster::STALL_TOLERANCE.name, format!("{ms}ms"))),
+        choice.map(|it| (cluster::TAKEOVER_WITHOUT_FENCING.name, it.word().to_owned())),
     ];
     CorosyncSettings {
         lost: found.report.lines(Fate::Open),
@@ -164,13 +167,17 @@ struct Migration {
     members: Vec<Member>,
     document: Element,
     checked: check::Checked,
+    /// What happens if a node is lost, unless fencing is enabled.
+    forecast: Vec<String>,
     report: Report,
 }
 
 impl Migration {
     fn of(old: Installation, look_up: &dyn Fn(&str) -> Vec<IpAddr>, now_s: i64) -> Self {
         let mut found = old.found;
+        let former = takeover::Old::of(&found, old.stack);
         let mut document = document::taken_over(&old.document, &old.scripts, &mut found);
+        document::choose_takeover(&mut document, former.choice());
         let hosts = &old.hosts;
         let configuration = document.child_or_insert("configuration");
         let members = nodes::agree(configuration, &mut found, &Resolver { hosts, look_up });
@@ -188,6 +195,7 @@ impl Migration {
             &mut report,
         );
         Self {
+            forecast: former.forecast(&checked.started, (members.len(), false), now_s),
             files: old.files,
             stack: old.stack,
             runs_on: old.runs_on,

@@ -29,8 +29,18 @@ const STEPS_MS: u64 = 1_000;
 pub struct Forecast {
     /// The seconds until another node serves; `None`: none will.
     pub after_s: Option<u64>,
-    /// That in words, with its risk and the command that changes it.
-    pub note: Problem,
+    /// That in words, with its risk.
+    pub what: String,
+    /// The command that changes it.
+    pub next: String,
+}
+
+impl Forecast {
+    /// Returns it as a note of the status.
+    #[must_use]
+    pub fn note(self) -> Problem {
+        problem(self.what, self.next)
+    }
 }
 
 /// All that a forecast depends on.
@@ -243,7 +253,8 @@ fn after(wait_ms: u64, more: &str, next: String) -> Forecast {
     );
     Forecast {
         after_s: Some(after_s),
-        note: problem(what, next),
+        what,
+        next,
     }
 }
 
@@ -253,7 +264,8 @@ fn never(why: &str, next: String) -> Forecast {
     );
     Forecast {
         after_s: None,
-        note: problem(what, next),
+        what,
+        next,
     }
 }
 
@@ -315,7 +327,7 @@ mod tests {
             (2, DISK, TWO_NODE, None, "systole fence setup"),
         ] {
             let found = forecast(nodes, agent, options);
-            let text = found.note.to_string();
+            let text = found.clone().note().to_string();
             assert_eq!(found.after_s, after_s, "{nodes} {agent} {options}: {text}");
             assert!(text.contains(words), "{text}");
         }

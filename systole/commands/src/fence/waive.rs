@@ -110,7 +110,7 @@ fn forecast(source: &mut Source) -> Option<String> {
     let Now { cib, view, live } = Now::look(source).ok()?;
     let rules = status::quorum_rules(source)?;
     let forecast = takeover::of_cluster(&cib, &view, &live, rules, time::now_s())?;
-    Some(forecast.note.to_string())
+    Some(forecast.note().to_string())
 }
 
 /// What the options of a file mean if a node is lost.

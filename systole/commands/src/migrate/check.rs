@@ -19,6 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What the check has found, beside its entries in the report.
 #[derive(Debug)]
 pub(super) struct Checked {
+    /// The document once its resources have started.
+    pub(super) started: Element,
     /// What would run on each node.
     pub(super) places: BTreeMap<String, Vec<String>>,
     /// What would not run.
@@ -125,6 +127,7 @@ fn placed(cib: &Element, now_s: i64) -> Checked {
     let names = all.iter().map(|resource| base_name(&resource.id));
     let stopped = names.filter(|name| named.insert(*name)).map(str::to_owned);
     Checked {
+        started: cib.clone(),
         stopped: stopped.collect(),
         places,
         fences: false,
@@ -144,11 +147,7 @@ fn fencing(document: &Element, nodes: usize, now_s: i64, report: &mut Report) ->
         (true, _) if has_device => return true,
         (_, 0 | 1) => return true,
         (true, _) => "no fence device works here: until a device or a watchdog is set up, the resources of a lost node wait",
-        (false, 2) => {
-            "fencing is off, and of two nodes neither takes over from the other without it: set up a fence device \
-             (docs/two-nodes.md)"
-        }
-        (false, _) => "fencing is off: a lost node is only assumed to have stopped its resources, which puts data at risk",
+        (false, _) => "fencing is off: nothing proves that a lost node is down, which puts data at risk",
     });
     false
 }

@@ -177,6 +177,9 @@ fn shown(setting: &Setting<'_>) -> String {
 
 fn account_for(setting: &Setting<'_>, found: &mut Found) {
     let (section, name) = (setting.section.as_str(), setting.name);
+    if (section, name) == ("quorum", "two_node") {
+        found.two_node = boolean(setting.value) == Some(true);
+    }
     if (section, name) == ("totem", "ip_version") {
         found.prefers_ipv6 = Some(setting.value.starts_with("ipv6"));
     }
@@ -297,7 +300,7 @@ fn of_quorum(name: &str, value: &str) -> Option<(Fate, &'static str)> {
         "votes" => votes(value),
         "two_node" => (
             Fate::Changed,
-            "of two nodes, the one that has fenced the other continues alone; without a fence device neither does",
+            "of two nodes, the one that has fenced the other continues alone; without fencing, takeover-without-fencing decides",
         ),
         "auto_tie_breaker" | "last_man_standing" | "allow_downscale" | "wait_for_all" if is_off => {
             (Fate::Changed, MAJORITY)

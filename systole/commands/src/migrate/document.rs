@@ -11,6 +11,7 @@ use cib::{
     options::{self, CLUSTER, RESOURCE, cluster},
     upgrade::{self, NoteKind},
 };
+use crmd_core::unfenced::Choice;
 
 /// Options that the other cluster manager wrote for itself.
 const GENERATED: [&str; 4] = [
@@ -55,6 +56,18 @@ pub(super) fn taken_over(old: &Element, scripts: &Scripts, found: &mut Found) ->
     let text = format!("{option} is on until you turn it off");
     found.report.changed(text);
     new
+}
+
+/// Sets `takeover-without-fencing`, unless the document has it from an earlier time under Systole.
+pub(super) fn choose_takeover(document: &mut Element, choice: Option<Choice>) {
+    let name = cluster::TAKEOVER_WITHOUT_FENCING.name;
+    if let Some(choice) = choice.filter(|_| option(document, name).is_none()) {
+        set_option(
+            document.child_or_insert("configuration"),
+            name,
+            choice.word(),
+        );
+    }
 }
 
 /// The value of a cluster option as it is written.

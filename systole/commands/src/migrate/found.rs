@@ -41,6 +41,8 @@ pub(super) struct Found {
     pub(super) machines: Vec<Machine>,
     /// Machines could join without being listed.
     pub(super) admits_others: bool,
+    /// Corosync's `two_node` is on.
+    pub(super) two_node: bool,
     /// Whether host names stand for IPv6 addresses, if that is set.
     pub(super) prefers_ipv6: Option<bool>,
     /// The silence that it rode out, in milliseconds, and the setting that says so.

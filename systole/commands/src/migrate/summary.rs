@@ -28,6 +28,7 @@ pub(super) fn lines(migration: &Migration, written: &Path) -> Vec<String> {
         "What would run where, with all nodes up and all agents working",
         places(migration),
     );
+    section("Without fencing", migration.forecast.clone());
     let file = typed(&written.display().to_string());
     let last = if migration.has_passed() {
         steps(migration, &file)

@@ -112,7 +112,10 @@ const FAULTS: [(&str, Fault); 6] = [
         "failover: power lost, the device says so",
         Fault::Loss(POWER_LOSS.0, POWER_LOSS.1),
     ),
-    ("failover: the coordinator's power lost", Fault::CoordinatorLoss),
+    (
+        "failover: the coordinator's power lost",
+        Fault::CoordinatorLoss,
+    ),
     (
         "failover: silent, the device says \"on\"",
         Fault::Loss("silence", "silence"),
@@ -278,7 +281,8 @@ impl Cluster {
                 // It is refused if the service is there already.
                 self.side.run(coordinator, &moves);
                 wait(LIMIT, || self.serving().is_ok_and(|it| it == coordinator));
-                self.side.run(coordinator, "crm_resource --clear -r service");
+                self.side
+                    .run(coordinator, "crm_resource --clear -r service");
                 sleep(CALM);
                 if self.serving()? != self.coordinator()? {
                     return Err("the service does not run on the coordinator".to_owned());

@@ -68,6 +68,33 @@ fn nodelist(nodes: &[&str]) -> String {
 }
 
 #[test]
+fn a_cluster_without_fencing_keeps_its_takeover_or_is_told_that_it_is_slower() {
+    let nodes = [
+        "name: oak,ring0_addr: 192.0.2.1",
+        "name: elm,ring0_addr: 192.0.2.2",
+    ];
+    let address = r#"<primitive id="a" class="ocf" provider="heartbeat" type="Dummy"/>"#;
+    let pair = |quorum: &str, resources| {
+        let corosync = format!("{}quorum {{\n{quorum}\n}}\n", nodelist(&nodes));
+        migrated(&[
+            (COROSYNC, corosync),
+            (CIBS[0], cib(PAIR, [NO_FENCING, resources, ""])),
+        ])
+    };
+    let done = pair("two_node: 1", address);
+    assert_eq!(done.value("takeover-without-fencing"), Some("two-node"));
+    done.passes(&["after about 8 s"]).hides(&["slower"]);
+    pair("two_node: 1", APP).passes(&[
+        "only you know whether app",
+        "slower than under Pacemaker, which takes over after about 7 s",
+        "systole fence waive",
+    ]);
+    let done = pair("two_node: 0", address);
+    assert_eq!(done.value("takeover-without-fencing"), Some("majority"));
+    done.passes(&["no other takes"]).hides(&["slower"]);
+}
+
+#[test]
 fn the_command_of_a_heuristic_is_not_shown() {
     let heuristic = "quorum {\ndevice {\nheuristics {\nexec_db: mysql -popensesame\n}\n}\n}\n";
     let corosync = format!("{THREE}\n{heuristic}");

@@ -44,8 +44,10 @@ fn a_pair_of_heartbeat_1() {
         "on oak: drbd-1\n",
         "service heartbeat stop",
         "systole fence setup",
+        "no other takes its services over",
+        "slower than under Heartbeat",
     ])
-    .tells(Fate::Open, &["ping 192.0.2.254", "neither takes over"]);
+    .tells(Fate::Open, &["ping 192.0.2.254", "fencing is off"]);
 }
 
 #[test]
