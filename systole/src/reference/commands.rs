@@ -1,7 +1,7 @@
 //! The commands and their options, from the definitions of their command lines.
 
 use super::{
-    markdown::{code, sentence, table},
+    markdown::{code, list, sentence},
     page,
 };
 use crate::manual;
@@ -9,8 +9,6 @@ use clap::{Arg, Args as _, Command};
 
 /// An argument as it is typed, and its description.
 type Row = [String; 2];
-
-const HEADER: [&str; 2] = ["argument", "meaning"];
 
 /// An option that this many verbs of a command have is described once, above them.
 const SHARED_BY: usize = 2;
@@ -30,27 +28,29 @@ fn of_systole() {
         lab::definition().name("lab"),
     ];
     let all = defined.cloned().chain(experiments);
-    page::check("commands.md", &sections("systole ", all, &[]));
+    page::check("commands.md", &sections("systole ", all));
 }
 
 #[test]
 fn of_the_other_programs() {
+    let programs = manual::programs().map(|(_, command)| command);
+    page::check("programs.md", &sections("", programs));
+}
+
+/// Returns the options that many commands have.
+fn common() -> Vec<Row> {
     let mut common = client::CommonArguments::augment_args(
         Command::new("common")
             .version("")
             .disable_version_flag(true),
     );
     common.build();
-    let common = rows(&common);
-    let programs = sections("", manual::programs().map(|(_, command)| command), &common);
-    page::check(
-        "programs.md",
-        &format!("{programs}\n## Common options\n{}", table(HEADER, common)),
-    );
+    rows(&common)
 }
 
-/// Returns a list of links, and a section for each command.
-fn sections(prefix: &str, commands: impl Iterator<Item = Command>, common: &[Row]) -> String {
+/// Returns a list of links, a section for each command, and one for the common options.
+fn sections(prefix: &str, commands: impl Iterator<Item = Command>) -> String {
+    let common = common();
     let (mut links, mut text) = (Vec::new(), String::new());
     for mut command in commands {
         command.build();
@@ -60,9 +60,10 @@ fn sections(prefix: &str, commands: impl Iterator<Item = Command>, common: &[Row
             command.get_name(),
             title.replace(' ', "-")
         ));
-        text += &section(&title, &command, common);
+        text += &section(&title, &command, &common);
     }
-    format!("\n{}\n{text}", links.join(",\n"))
+    let (links, common) = (links.join(",\n"), list(common));
+    format!("\n{links}\n{text}\n## Common options\n{common}")
 }
 
 /// Returns the section of a command, with one for each of its verbs.
@@ -76,12 +77,14 @@ fn section(title: &str, command: &Command, common: &[Row]) -> String {
     let (of_all, of_some): (Vec<&Row>, Vec<&Row>) = shared.iter().partition(is_for_all);
     let (about, mut own) = description(command, common);
     own.retain(|row| !of_all.contains(&row));
-    let mut text = format!("\n## {title}\n{about}\n{}", table(HEADER, own));
-    for (header, rows) in [
-        ("option of all its forms", &of_all),
-        ("shared option", &of_some),
+    let mut text = format!("\n## {title}\n{about}\n{}", list(own));
+    for (lead, rows) in [
+        ("All its forms take", &of_all),
+        ("Some of its forms take", &of_some),
     ] {
-        text += &table([header, "meaning"], rows.iter().copied().cloned());
+        if !rows.is_empty() {
+            text += &format!("\n{lead}:\n{}", list(rows.iter().copied().cloned()));
+        }
     }
     for (title, mut about, mut own) in verbs {
         let taken = code(
@@ -94,7 +97,7 @@ fn section(title: &str, command: &Command, common: &[Row]) -> String {
             about += &format!(" It takes {taken}.");
         }
         own.retain(|row| !shared.contains(row));
-        text += &format!("\n### {title}\n{about}\n{}", table(HEADER, own));
+        text += &format!("\n### {title}\n{about}\n{}", list(own));
     }
     text
 }
@@ -119,7 +122,7 @@ fn description(command: &Command, common: &[Row]) -> (String, Vec<Row>) {
         first.make_ascii_uppercase();
     }
     let mut own = rows(command);
-    if !common.is_empty() && common.iter().all(|row| own.contains(row)) {
+    if common.iter().all(|row| own.contains(row)) {
         own.retain(|row| !common.contains(row));
         about += " It takes the [common options](#common-options).";
     }

@@ -22,6 +22,16 @@ pub(super) fn table<const N: usize>(
     )
 }
 
+/// Returns a list of terms with their meanings, or nothing if there are none.
+pub(super) fn list(rows: impl IntoIterator<Item = [String; 2]>) -> String {
+    let items = rows.into_iter();
+    let body = String::from_iter(items.map(|[term, meaning]| format!("- {term}: {meaning}\n")));
+    match body.is_empty() {
+        true => body,
+        false => format!("\n{body}"),
+    }
+}
+
 /// Returns the words as code, separated by commas. Empty words are left out.
 pub(super) fn code(words: impl IntoIterator<Item = impl ToString>) -> String {
     let words = words.into_iter().map(|word| word.to_string());
