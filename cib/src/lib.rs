@@ -24,6 +24,7 @@ pub mod path;
 pub mod pattern;
 pub mod remote;
 pub mod rooms;
+pub mod routes;
 pub mod schema;
 pub mod secrets;
 pub mod store;

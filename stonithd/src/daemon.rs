@@ -74,7 +74,8 @@ impl Daemon {
         let mark = leftovers::mark(&config.paths.run_dir)?;
         // These have to be found before this run starts agents of its own.
         let left = leftovers::agents(&mark);
-        let daemon = Self::start_with(Machine::marking(&mark), config, Some(&DISK)).await?;
+        let machine = Machine::marking(&mark, Some(&config.paths.state_dir));
+        let daemon = Self::start_with(machine, config, Some(&DISK)).await?;
         process::spawn(leftovers::end(left));
         Ok(daemon)
     }

@@ -11,7 +11,7 @@ pub use stonithd_plugins::{AGENT_DIRS, Plugin, Route};
 use rustix::time::{ClockId, clock_gettime};
 use std::{
     fmt::Debug,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
     time::{SystemTime, UNIX_EPOCH},
 };
@@ -38,17 +38,22 @@ impl Machine {
     /// Returns the machine this process runs on.
     #[must_use]
     pub fn real() -> Self {
-        Self::marking("")
+        Self::marking("", None)
     }
 
     /// As [`Self::real`], with a mark on every program that talks to devices, by which a later run recognises them.
-    pub(crate) fn marking(mark: &str) -> Self {
+    /// The plugins keep in `state_dir` what a later run has to know.
+    pub(crate) fn marking(mark: &str, state_dir: Option<&Path>) -> Self {
         let agent_dirs = AGENT_DIRS.iter().map(PathBuf::from).collect();
+        let mut plugins = Plugins::new(agent_dirs, mark);
+        if let Some(dir) = state_dir {
+            plugins.remember_in(dir);
+        }
         Self {
             clock: Arc::new(HostClock),
             network: net::kernel(),
             sockets: local::kernel(),
-            plugin: Arc::new(Plugins::new(agent_dirs, mark)),
+            plugin: Arc::new(plugins),
         }
     }
 }

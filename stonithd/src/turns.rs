@@ -2,6 +2,7 @@
 //! pass through the core.
 
 use crate::machine::{Abilities, BoxFuture, Call, CallResult, Plugin, Route};
+use cib::routes::{Attempt, Outcome};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
@@ -80,5 +81,9 @@ impl Plugin for InTurn {
         route: &'a Route,
     ) -> BoxFuture<'a, Result<String, String>> {
         self.plugin.route(call, route)
+    }
+
+    fn try_route<'a>(&'a self, call: &'a Call, attempt: &'a Attempt) -> BoxFuture<'a, Outcome> {
+        self.plugin.try_route(call, attempt)
     }
 }

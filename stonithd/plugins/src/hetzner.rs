@@ -1,6 +1,7 @@
 //! Machines rented from Hetzner: cloud servers, which report whether they are off, and dedicated servers, most of which the
 //! webservice Robot can only reset.
 
+mod accounts;
 mod budget;
 mod cloud;
 mod errors;
@@ -8,6 +9,7 @@ mod failover;
 mod floating;
 mod robot;
 mod server;
+mod share;
 
 pub(super) use cloud::{Cloud, DECLARATION as CLOUD};
 pub(super) use robot::{DECLARATION as ROBOT, Robot};

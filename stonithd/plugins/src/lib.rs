@@ -17,6 +17,7 @@ mod web;
 
 #[doc(hidden)]
 pub use agent::understand;
+use cib::routes::{Attempt, Outcome};
 pub use declaration::{Declaration, Parameter, ParameterError};
 use fault::Fault;
 use futures::future::BoxFuture;
@@ -118,6 +119,15 @@ pub trait Plugin: Debug + Send + Sync {
         );
         Box::pin(std::future::ready(Err(text)))
     }
+
+    /// Makes one attempt at the same, and says when another may follow. The default leaves all attempts to [`Self::route`].
+    fn try_route<'a>(&'a self, call: &'a Call, attempt: &'a Attempt) -> BoxFuture<'a, Outcome> {
+        let (address, to) = (attempt.address, attempt.to);
+        Box::pin(async move { Outcome::of(self.route(call, &Route { address, to }).await) })
+    }
+
+    /// Reads what an earlier run of the daemon has left in this folder, and keeps there what a later one has to know.
+    fn remember_in(&mut self, _dir: &Path) {}
 }
 
 /// A failover address, which its provider routes to one of several servers.
@@ -204,6 +214,16 @@ impl Plugin for Plugins {
         route: &'a Route,
     ) -> BoxFuture<'a, Result<String, String>> {
         self.marked(self.speaks(&call.kind).route(call, route))
+    }
+
+    fn try_route<'a>(&'a self, call: &'a Call, attempt: &'a Attempt) -> BoxFuture<'a, Outcome> {
+        self.marked(self.speaks(&call.kind).try_route(call, attempt))
+    }
+
+    fn remember_in(&mut self, dir: &Path) {
+        for (_, plugin) in &mut self.built_in {
+            plugin.remember_in(dir);
+        }
     }
 }
 

@@ -39,6 +39,9 @@ const CONNECT: Duration = Duration::from_secs(5);
 /// Longest accepted answer, in bytes.
 const MAX_ANSWER: usize = 1024 * 1024;
 
+/// The error code for an order with a token that may only read. It has the status of a refused login, but queries still work.
+pub(super) const READ_ONLY: &str = "token_readonly";
+
 /// Credentials.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Login {
@@ -94,6 +97,8 @@ pub(super) struct Problem {
     pub(super) code: String,
     /// The request may have reached the service, and counts against its limits.
     pub(super) has_arrived: bool,
+    /// The service has answered that it is down for maintenance.
+    pub(super) is_maintenance: bool,
     fault: Fault,
 }
 
@@ -126,6 +131,7 @@ impl From<Fault> for Problem {
         Self {
             code: String::new(),
             has_arrived: false,
+            is_maintenance: false,
             fault,
         }
     }
@@ -136,6 +142,12 @@ impl From<Fault> for Problem {
 #[serde(default)]
 struct Refusal {
     error: Reason,
+}
+
+impl Refusal {
+    fn read(body: &[u8]) -> Self {
+        serde_json::from_slice(body).unwrap_or_default()
+    }
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -299,7 +311,7 @@ impl Service<'_> {
                     .into()
                 });
             }
-            let refusal: Refusal = serde_json::from_slice(&body).unwrap_or_default();
+            let refusal = Refusal::read(&body);
             let meaning = self.web.errors.meaning(status, &refusal.error.code);
             let problem = self.problem(path, status, meaning, refusal.error);
             let repeats = match meaning {
@@ -355,7 +367,11 @@ impl Service<'_> {
         let answer = self.signed(request).send().await.map_err(silent)?;
         let status = answer.status();
         if status == StatusCode::UNAUTHORIZED {
-            return Err(self.refuse().into());
+            let body = body(answer).await.unwrap_or_default();
+            return match Refusal::read(&body).error.code == READ_ONLY {
+                true => Ok((status, body)),
+                false => Err(self.refuse().into()),
+            };
         }
         let key = (self.base.clone(), self.login.clone());
         self.refused().remove(&key);
@@ -439,11 +455,15 @@ impl Service<'_> {
         };
         let words = match (code.as_str(), message.as_str()) {
             ("", "") => status.to_string(),
+            (READ_ONLY, _) => format!(
+                "{code}: the token is read-only, so it can neither fence nor move an address; create one with read and write permission"
+            ),
             (code, message) => format!("{code}: {message}"),
         };
         let text = format!("{}{path}: {words}{limit}", self.base);
         Problem {
             has_arrived: status != StatusCode::SERVICE_UNAVAILABLE,
+            is_maintenance: status == StatusCode::SERVICE_UNAVAILABLE,
             fault: Fault::new(meaning.retry(), text),
             code,
         }

@@ -7,6 +7,7 @@ use crate::{
     machine::{Abilities, BoxFuture, Call, CallResult, Plugin, Route},
     peers::Peers,
 };
+use cib::routes::{Attempt, Outcome};
 use cib::{secrets::Secret, store::reveal};
 use proto::fencing::{FetchRequest, fencing_client::FencingClient};
 use std::{
@@ -125,6 +126,18 @@ impl Plugin for Revealing {
         Box::pin(async move {
             let (call, hidden) = self.revealed(call)?;
             self.plugin.route(&call, route).await.map_err(hidden)
+        })
+    }
+
+    fn try_route<'a>(&'a self, call: &'a Call, attempt: &'a Attempt) -> BoxFuture<'a, Outcome> {
+        Box::pin(async move {
+            let (call, hidden) = match self.revealed(call) {
+                Ok(revealed) => revealed,
+                Err(fault) => return Outcome::of(Err(fault.into())),
+            };
+            let mut outcome = self.plugin.try_route(&call, attempt).await;
+            outcome.problem = outcome.problem.map(hidden);
+            outcome
         })
     }
 }

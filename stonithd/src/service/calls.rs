@@ -46,6 +46,16 @@ impl Calls for Service {
                 self.correct_credentials(caller, device, changes).await?;
                 Answer::Done
             }
+            ToFencer::Route {
+                device,
+                attempt,
+                timeout_ms,
+                ..
+            } => {
+                self.authorise_to_act(extensions).await?;
+                let call = self.routing_login(&device, timeout_ms).await?;
+                Answer::routed(self.plugin.try_route(&call, &attempt).await)
+            }
             _ => return Err(calls::unknown()),
         };
         calls::answer(&answer)

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "helpers of tests")]
 
 mod floating;
+mod shares;
 mod stand_in;
 
 use serde_json::json;
@@ -155,7 +156,13 @@ async fn a_token_that_does_not_do_is_named() {
     device.set("token", "reads");
     assert_eq!(device.ask(Verb::Monitor).await, CallResult::Done);
     let said = device.fails(Verb::Off).await;
-    assert!(said.contains("token_readonly"), "{said}");
+    assert!(said.contains("the token is read-only"), "{said}");
+    let at_set_up = device
+        .plugin
+        .refused_login(&device.call(Verb::Monitor))
+        .await;
+    assert!(at_set_up.unwrap().contains("the token is read-only"));
+    assert_eq!(device.ask(Verb::Status).await, ON, "queries go on");
     device.set("token", "wrong");
     service.state().asked.clear();
     for _ in 0..3 {

@@ -1,6 +1,7 @@
 //! The tools' client of the fencing daemon: one blocking call at a time over its Unix socket.
 
 use crate::daemon::{DaemonError, require_full_member};
+use cib::routes::{Attempt, Outcome};
 use crmd_core::v2::calls::Answer;
 use crmd_core::v2::calls::ToFencer;
 use proto::fencing::{
@@ -169,6 +170,38 @@ impl Fencing {
         let answer = self.client.route(limited(request, limit));
         let answer = self.runtime.block_on(answer).map_err(DaemonError::Status)?;
         Ok(answer.into_inner().server)
+    }
+
+    /// Makes one attempt to look a route up or to change it, with the login of this device or of any.
+    ///
+    /// # Errors
+    /// The daemon does not answer, or has no such device.
+    pub fn try_route(
+        &mut self,
+        device: &str,
+        attempt: &Attempt,
+        limit: Duration,
+    ) -> Result<Outcome, DaemonError> {
+        let timeout_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
+        let call = ToFencer::route(device.to_owned(), attempt.clone(), timeout_ms);
+        let calling = calls::call::<Answer>(self.channel.clone(), &call);
+        let answer = self
+            .runtime
+            .block_on(async { timeout(limit + ANSWER_LIMIT, calling).await });
+        let late = |_| Err(Status::deadline_exceeded("stonithd did not answer in time"));
+        if let Some(Answer::Routed { outcome, .. }) =
+            answer.unwrap_or_else(late).map_err(DaemonError::Status)?
+        {
+            return Ok(outcome);
+        }
+        // The daemon of release 0.5.0 keeps trying until the time is up.
+        let server = self.route(RouteRequest {
+            device: device.to_owned(),
+            address: attempt.address.to_string(),
+            to: attempt.to.map(|to| to.to_string()).unwrap_or_default(),
+            timeout_ms,
+        });
+        server.map(|server| Outcome::of(Ok(server)))
     }
 
     /// Orders a fencing action and waits for its result. The time-out is that of each device, so this waits for as long as the

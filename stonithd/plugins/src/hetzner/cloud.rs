@@ -8,10 +8,11 @@ use crate::{
     fault::Fault,
     refusal,
     secret::secret,
-    web::{Login, Service, Web},
+    web::{Login, READ_ONLY, Service, Web},
 };
+use cib::routes::{Attempt, Outcome};
 use futures::future::BoxFuture;
-use serde::Deserialize;
+use serde::{Deserialize, de::IgnoredAny};
 use std::time::Duration;
 use stonithd_core::{Call, CallResult, Power, Verb};
 use tokio::time::sleep;
@@ -25,7 +26,7 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     summary: "Fences servers of the Hetzner Cloud",
     text: "Switches a server off and on through the cloud's API. A node's server is found by the node's name if both have the same name, otherwise by pcmk_host_map (\"node1:web-1;node2:4711\", a name or a number).
 
-Needs an API token of the project with read and write permission. A read-only token fails only when a node has to be fenced, so test it once (stonith_admin --reboot).",
+Needs an API token of the project with read and write permission. A read-only token passes every monitor, but 'systole fence setup' refuses it.",
     proves: "that the node is off: the cloud reports it in a status check afterwards. A server that no longer exists never counts as off.",
     map: "",
     alone: "a node without internet access cannot fence anybody",
@@ -82,7 +83,12 @@ impl Plugin for Cloud {
     }
 
     fn refused_login<'a>(&'a self, call: &'a Call) -> BoxFuture<'a, Option<String>> {
-        Box::pin(async move { refusal(run(&self.web, call).await) })
+        Box::pin(async move {
+            match run(&self.web, call).await {
+                Ok(_) => read_only(&self.web, call).await,
+                failed => refusal(failed),
+            }
+        })
     }
 
     fn route<'a>(
@@ -93,12 +99,36 @@ impl Plugin for Cloud {
         Box::pin(async move {
             let until = Until::after(call.timeout_ms);
             let cloud = service(&self.web, call, until).await?.without_repeats();
-            Ok(self
-                .assignments
+            self.assignments
                 .lead(&cloud, &call.device, route, until)
-                .await?)
+                .await
         })
     }
+
+    fn try_route<'a>(&'a self, call: &'a Call, attempt: &'a Attempt) -> BoxFuture<'a, Outcome> {
+        Box::pin(async move {
+            let until = Until::after(call.timeout_ms);
+            let cloud = match service(&self.web, call, until).await {
+                Ok(cloud) => cloud.without_repeats(),
+                Err(fault) => return Outcome::of(Err(fault.into())),
+            };
+            let assignments = &self.assignments;
+            assignments
+                .attempt(&cloud, &call.device, attempt, until)
+                .await
+        })
+    }
+}
+
+/// Returns the cloud's refusal if the token may only read. The order that shows this is invalid, so it changes nothing.
+async fn read_only(web: &Web, call: &Call) -> Option<String> {
+    let cloud = service(web, call, Until::after(call.timeout_ms))
+        .await
+        .ok()?;
+    let (cloud, nothing) = (cloud.without_repeats(), serde_json::json!({}));
+    let answer = cloud.post_json::<IgnoredAny>("/placement_groups", &nothing);
+    let problem = answer.await.err().filter(|it| it.code == READ_ONLY)?;
+    Some(problem.to_string())
 }
 
 #[derive(Deserialize)]

@@ -10,8 +10,9 @@ use super::{
 use crate::{
     Route, Until,
     fault::{Fault, Retry},
-    web::Service,
+    web::{Problem, Service},
 };
+use cib::routes::{Attempt, Outcome, Purpose};
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,
@@ -74,31 +75,59 @@ impl Assignments {
         device: &str,
         route: &Route,
         until: Until,
-    ) -> Result<String, Fault> {
-        let address = subnet(route.address);
-        let Some(to) = route.to else {
-            let answer = timeout(until.left(), self.look(cloud, device, address)).await;
-            return answer.map_err(|_| Fault::passing("the cloud does not answer in time"))?;
-        };
-        self.assigned().remove(&address);
+    ) -> Result<String, String> {
+        let attempt = Attempt::new(route.address, route.to, Purpose::Routine);
         let mut pause = PAUSE;
         loop {
-            match assign(cloud, address, to, until).await {
-                Ok(server) => {
-                    let note = (server.clone(), Instant::now());
-                    self.assigned().insert(address, note);
-                    return Ok(server);
-                }
-                Err(fault) if fault.retry == Retry::No => return Err(fault),
-                Err(fault) if until.left() <= 2 * pause => {
-                    let text = format!("{address} is not assigned to {to} yet: {fault}");
-                    return Err(Fault::uncertain(text));
-                }
-                Err(fault) => tracing::info!("cannot assign {address} to {to}: {fault}; retrying"),
+            let outcome = self.attempt(cloud, device, &attempt, until).await;
+            let to = route.to.filter(|_| outcome.retry_ms.is_some());
+            let (problem, to) = match (outcome.result(), to) {
+                (Err(problem), Some(to)) => (problem, to),
+                (result, _) => return result,
+            };
+            let address = subnet(route.address);
+            if until.left() <= 2 * pause {
+                return Err(format!("{address} is not assigned to {to} yet: {problem}"));
             }
+            tracing::info!("cannot assign {address} to {to}: {problem}; retrying");
             sleep(pause).await;
             pause = BETWEEN_ATTEMPTS.min(2 * pause);
         }
+    }
+
+    /// Looks the address up, or tries once to assign it.
+    pub(super) async fn attempt(
+        &self,
+        cloud: &Service<'_>,
+        device: &str,
+        attempt: &Attempt,
+        until: Until,
+    ) -> Outcome {
+        let (address, mut outcome) = (subnet(attempt.address), Outcome::default());
+        let result = match attempt.to {
+            None => {
+                let answer = self.look(cloud, device, address, attempt.purpose);
+                let late = |_| Err(Fault::passing("the cloud does not answer in time"));
+                timeout(until.left(), answer).await.unwrap_or_else(late)
+            }
+            Some(to) => {
+                self.assigned().remove(&address);
+                let route = (address, to, attempt.insists);
+                let assigned = assign(cloud, route, until, &mut outcome).await;
+                assigned.inspect(|server| {
+                    let note = (server.clone(), Instant::now());
+                    self.assigned().insert(address, note);
+                })
+            }
+        };
+        match result {
+            Ok(server) => outcome.server = Some(server),
+            Err(fault) => {
+                outcome.retry_ms = (fault.retry != Retry::No).then_some(0);
+                outcome.problem = Some(fault.into());
+            }
+        }
+        outcome
     }
 
     /// Reads the project if the budget allows it, and repeats the last answer or failure otherwise.
@@ -107,23 +136,30 @@ impl Assignments {
         cloud: &Service<'_>,
         device: &str,
         address: IpAddr,
+        purpose: Purpose,
     ) -> Result<String, Fault> {
         let mut readings = self.readings.lock().await;
         let began = Instant::now();
         let budget = readings.get(device).map_or(Budget(began), |it| it.budget);
-        if budget.is_left(began) {
+        // Such a question follows an event, so it is rare. It is not charged, or monitors would go without answers afterwards.
+        let is_charged = purpose == Purpose::Routine;
+        let after = |requests| match is_charged {
+            true => budget.after(began, requests),
+            false => budget,
+        };
+        if !is_charged || budget.is_left(began) {
             // A reading that is given up at the deadline counts too.
             let given_up = Reading {
                 project: Err(Fault::passing("the cloud does not answer in time")),
                 began,
-                budget: budget.after(began, 1),
+                budget: after(1),
             };
             readings.insert(device.to_owned(), given_up);
             let mut requests = 0;
             let reading = Reading {
                 project: Project::read(cloud, &mut requests).await,
                 began,
-                budget: budget.after(began, requests),
+                budget: after(requests),
             };
             readings.insert(device.to_owned(), reading);
         }
@@ -143,22 +179,25 @@ impl Assignments {
     }
 }
 
-/// Makes one attempt, unless the server has the address already. Returns the server's main address.
+/// Makes one attempt, unless the server has the address already. Returns the server's main address, and notes what became of its order.
 async fn assign(
     cloud: &Service<'_>,
-    address: IpAddr,
-    to: IpAddr,
+    (address, to, insists): (IpAddr, IpAddr, bool),
     until: Until,
+    outcome: &mut Outcome,
 ) -> Result<String, Fault> {
     let project = Project::read(cloud, &mut 0).await?;
     let (floating, server) = (project.floating(address)?, project.server_at(to)?);
-    if floating.server == Some(server.id) {
+    if floating.server == Some(server.id) && !insists {
         return Ok(server.main_address(address));
     }
     tracing::info!("assigning {address} to the server {}", server.name);
     let path = format!("/floating_ips/{}/actions/assign", floating.id);
     let order = serde_json::json!({ "server": server.id });
-    let Started { mut action } = cloud.within(REQUESTS_MS).post_json(&path, &order).await?;
+    let started = cloud.within(REQUESTS_MS).post_json(&path, &order).await;
+    outcome.has_ordered = true;
+    outcome.is_open = started.as_ref().err().is_none_or(Problem::leaves_open);
+    let Started { mut action } = started?;
     let mut pause = PAUSE;
     while action.is_running() {
         if until.left() <= 2 * pause {
@@ -168,6 +207,7 @@ async fn assign(
         pause = BETWEEN_CHECKS.min(2 * pause);
         action = action.again(&cloud.within(REQUESTS_MS)).await?;
     }
+    outcome.is_open = false;
     action.result(&server.name)?;
     Ok(server.main_address(address))
 }

@@ -2,8 +2,9 @@
 //! be switched off, and report whether they are on.
 
 use super::{
+    accounts::Accounts,
     errors,
-    failover::Routes,
+    failover::Failover,
     server::{Known, Server},
 };
 use crate::{
@@ -15,9 +16,11 @@ use crate::{
     secret::secret,
     web::{Login, Service, Web},
 };
+use cib::routes::{Attempt, Outcome};
 use futures::future::BoxFuture;
 use std::{
     collections::BTreeMap,
+    path::Path,
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
@@ -91,7 +94,7 @@ pub(crate) struct Robot {
     seen: Mutex<BTreeMap<Asked, Instant>>,
     /// What is known of each server.
     servers: Mutex<BTreeMap<Place, Arc<Mutex<Known>>>>,
-    routes: Routes,
+    accounts: Accounts,
 }
 
 impl Robot {
@@ -100,7 +103,7 @@ impl Robot {
             web: Web::new(&errors::ROBOT),
             seen: Mutex::default(),
             servers: Mutex::default(),
-            routes: Routes::default(),
+            accounts: Accounts::default(),
         }
     }
 
@@ -164,6 +167,19 @@ impl Robot {
         self.web.service(base, Login::User(user, password), until)
     }
 
+    async fn failover(&self, call: &Call) -> Result<Failover<'_>, Fault> {
+        let until = Until::after(call.timeout_ms);
+        let given = DECLARATION.read(&call.parameters)?;
+        let name = ["username", "api"].map(|it| given.text(it).unwrap_or_default());
+        Ok(Failover {
+            robot: self.service(call, until).await?.without_repeats(),
+            account: self.accounts.of(&name.join(" at ")),
+            accounts: &self.accounts,
+            nodes: call.known.len(),
+            until,
+        })
+    }
+
     /// Checks that every configured server can be reset.
     async fn monitor(
         &self,
@@ -206,10 +222,19 @@ impl Plugin for Robot {
         call: &'a Call,
         route: &'a Route,
     ) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(async move { self.failover(call).await?.lead(route).await })
+    }
+
+    fn try_route<'a>(&'a self, call: &'a Call, attempt: &'a Attempt) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
-            let until = Until::after(call.timeout_ms);
-            let robot = self.service(call, until).await?;
-            Ok(self.routes.lead(&robot, route, until).await?)
+            match self.failover(call).await {
+                Ok(failover) => failover.attempt(attempt).await,
+                Err(fault) => Outcome::of(Err(fault.into())),
+            }
         })
+    }
+
+    fn remember_in(&mut self, dir: &Path) {
+        self.accounts = Accounts::kept_in(dir);
     }
 }

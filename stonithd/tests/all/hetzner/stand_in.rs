@@ -170,7 +170,7 @@ impl State {
     fn refuse_login(&mut self, request: &Request) -> Option<Answer> {
         match (request.is_for_cloud(), request.login.as_str()) {
             (true, READ_ONLY) if request.is_order() => Some(cloud_error(
-                403,
+                401,
                 "token_readonly",
                 "token is only allowed to perform GET requests",
             )),

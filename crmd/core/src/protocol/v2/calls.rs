@@ -3,6 +3,7 @@
 //! They travel as JSON over the service `Calls`. A daemon that does not know one answers UNIMPLEMENTED.
 
 use crate::{command::FenceOrder, sides::Report};
+use cib::routes::{Attempt, Outcome};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -63,6 +64,16 @@ pub enum ToFencer {
         /// The new values, in place of any earlier correction. An empty one removes its parameter.
         changes: BTreeMap<String, String>,
     },
+    /// Makes one attempt about a routed address, and is answered by [`Answer::Routed`].
+    #[non_exhaustive]
+    Route {
+        /// The device whose login is used; empty: the first one that can do it.
+        device: String,
+        /// What to do.
+        attempt: Attempt,
+        /// The time limit.
+        timeout_ms: u64,
+    },
 }
 
 /// The answer to a call that was not refused.
@@ -88,5 +99,11 @@ pub enum Answer {
         by: String,
         /// The attempts that failed, as text; may be empty.
         failures: String,
+    },
+    /// An attempt about a routed address has ended.
+    #[non_exhaustive]
+    Routed {
+        /// How.
+        outcome: Outcome,
     },
 }

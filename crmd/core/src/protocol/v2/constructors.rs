@@ -102,10 +102,12 @@ constructors! {
     ToFencer:
     execute => Execute { order: FenceOrder, without: Vec<String>, is_resumed: bool }
     correct_credentials => CorrectCredentials { device: String, changes: BTreeMap<String, String> }
+    route => Route { device: String, attempt: cib::routes::Attempt, timeout_ms: u64 }
 }
 
 constructors! {
     Answer:
     side => Side { report: Report }
     fenced => Fenced { grade: Option<String>, device: String, by: String, failures: String }
+    routed => Routed { outcome: cib::routes::Outcome }
 }
