@@ -560,6 +560,10 @@ pub(crate) struct Cluster<'a> {
     pub(crate) failed_ops: Vec<(RscIx, NodeIx, Element)>,
     /// Where starts and promotions are not yet tried again after a failure.
     pub(crate) pauses: pauses::Pauses,
+    /// The node that each resource prefers because its traffic is routed there. A group's first member stands for the group.
+    pub(crate) traffic: BTreeMap<RscIx, NodeIx>,
+    /// The routes, each with the nodes on which its failures must not move anything else.
+    pub(crate) routes: BTreeMap<RscIx, Vec<NodeIx>>,
     /// Nodes sorted by name.
     pub(crate) node_order: Vec<NodeIx>,
     pub(crate) rsc_defaults: Arc<BTreeMap<String, String>>,

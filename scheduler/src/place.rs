@@ -7,4 +7,5 @@ pub(crate) mod instances;
 pub(crate) mod pauses;
 pub(crate) mod promotion;
 pub(crate) mod repeated_failures;
+pub(crate) mod routes;
 pub(crate) mod utilization;

@@ -328,6 +328,8 @@ impl<'a> Cluster<'a> {
             compare_later: Vec::new(),
             failed_ops: Vec::new(),
             pauses: Default::default(),
+            traffic: BTreeMap::new(),
+            routes: BTreeMap::new(),
             node_order: Vec::new(),
             rsc_defaults: Default::default(),
             stop_needed: Vec::new(),

@@ -190,6 +190,10 @@ fn named(c: &mut Cluster, rsc: RscIx, node: NodeIx, why: &str) -> Reason {
             let text = format!("{why}: {} keeps failing on another node", base(c, rsc));
             Reason::new(Why::Other, text).id(why)
         }
+        crate::place::routes::CAUSE => {
+            let text = format!("its address is routed to {node_name}, and a switch takes time");
+            Reason::new(Why::Other, text).id(cib::routes::FOLLOWED)
+        }
         _ if why == resource::TARGET_ROLE.name => stopped(c, rsc),
         "__loss_of_ticket__" => ticket(c, rsc),
         _ if why == cluster::SHUTDOWN_LOCK.name => {

@@ -13,7 +13,7 @@ use crate::{
         self, Cluster, Discover, Heard, Kind, NodeIx, Role, RscIx, Table, Task, causes,
         trace::{Fact, TraceLine},
     },
-    place::{colocation, containers, instances, pauses, repeated_failures, utilization},
+    place::{colocation, containers, instances, pauses, repeated_failures, routes, utilization},
     read::{failures, histories},
     value::{
         merge_sort, names,
@@ -42,6 +42,7 @@ pub(crate) fn apply_criteria(c: &mut Cluster) {
     for at in 0..c.top.len() {
         apply_lock(c, c.top[at]);
     }
+    routes::find(c);
     let nodes = c.nodes.indices();
     let failed: Table<NodeIx, bool> = nodes.map(|node| failures::has_failures(c, node)).collect();
     let any_failed = failed.contains(&true);
@@ -285,8 +286,8 @@ fn apply_lock(c: &mut Cluster, rsc: RscIx) {
 
 fn apply_failures(c: &mut Cluster, rsc: RscIx, node: NodeIx) {
     if c.rscs[rsc].kind == Kind::Primitive {
-        if let Some((banned, _)) = failures::threshold_reached(c, rsc, node) {
-            add_node_score(c, banned, Some(node), -INFINITY, "__fail_limit__");
+        if !routes::is_banned_later(c, rsc, node) {
+            repeated_failures::ban_at_threshold(c, rsc, node);
         }
         pauses::note(c, rsc, node);
         return;
@@ -441,6 +442,7 @@ fn primitive(
 
 fn best_node(c: &mut Cluster, rsc: RscIx, prefer: Option<NodeIx>, stop_if_fail: bool) -> bool {
     let roomiest = utilization::ban_full(c, rsc);
+    routes::apply(c, rsc);
     pauses::avoid(c, rsc);
     let prefer = prefer.or(roomiest);
     let first = first_node(c, rsc);

@@ -338,6 +338,12 @@ fn before(c: &mut Cluster, a: RscIx, b: RscIx) -> bool {
     if x != y {
         return x > y;
     }
+    let home = c.rscs[a].parent.and_then(|clone| c.traffic.get(&clone));
+    let [x, y] =
+        [a, b].map(|it| home.is_some_and(|home| colocation::location(c, it) == Some(*home)));
+    if x != y {
+        return x;
+    }
     instances::compare(c, a, b).is_lt()
 }
 

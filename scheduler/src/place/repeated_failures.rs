@@ -30,6 +30,13 @@ pub(super) fn apply(c: &mut Cluster, top: RscIx) {
     }
 }
 
+/// Bans a primitive, or its clone, from a node on which it has reached its `migration-threshold`.
+pub(super) fn ban_at_threshold(c: &mut Cluster, rsc: RscIx, node: NodeIx) {
+    if let Some((banned, _)) = failures::threshold_reached(c, rsc, node) {
+        add_node_score(c, banned, Some(node), -INFINITY, "__fail_limit__");
+    }
+}
+
 /// Keeps the copies that have failed stopped, as long as there is no primary and another copy can become one.
 fn give_way(c: &mut Cluster, clone: RscIx) {
     let instances = c.rscs[clone].children.clone();
@@ -55,7 +62,7 @@ fn give_way(c: &mut Cluster, clone: RscIx) {
 
 fn apply_to(c: &mut Cluster, top: RscIx, rsc: RscIx) {
     let limit = MOVE_AFTER_FAILURES.score(&c.rscs[rsc].meta);
-    if limit <= 0 || c.rscs[rsc].ignored_failure {
+    if limit <= 0 || c.rscs[rsc].ignored_failure || c.routes.contains_key(&rsc) {
         return;
     }
     let nodes = Vec::from_iter(c.rscs[rsc].allowed.nodes());

@@ -635,13 +635,28 @@ fn link_guests(c: &mut Cluster) {
         let Some(id) = c.rscs[inner].meta.get("container").cloned() else {
             continue;
         };
-        if let Some(outer) = c.rsc_ids.get(&id).copied()
+        if let Some(outer) = c
+            .rsc_ids
+            .get(&id)
+            .copied()
+            .or_else(|| checked_sibling(c, inner, &id))
             && c.rscs[inner].container.is_none()
             && outer != inner
         {
             attach_guest(c, outer, inner);
         }
     }
+}
+
+/// In a cloned group, a check has the server of its own instance.
+fn checked_sibling(c: &Cluster, check: RscIx, server: &str) -> Option<RscIx> {
+    let r = &c.rscs[check];
+    let agent = cib::agents::Agent::new(r.provider.as_deref(), &r.agent);
+    let group = r
+        .parent
+        .filter(|_| agent.has(cib::agents::Capability::AsksAsClient))?;
+    let mut members = c.rscs[group].children.iter().copied();
+    members.find(|it| names::base_name(&c.rscs[*it].id) == server)
 }
 
 /// Records that a resource runs inside another.
