@@ -5,8 +5,11 @@
 //! it to a node on which the check has failed since it last passed anywhere. It then calls itself degraded, which changes nothing.
 //! It does the same while the server is not to blame: its address is gone, or somebody else has just restarted it.
 //!
+//! In a cloned group, every node has its own server and check. A node then gives up only while the check passes on another.
+//!
 //! With the parameter `attribute`, it has no server, and is a `tracker`.
 
+mod instances;
 mod listeners;
 mod restart;
 mod retries;
@@ -81,6 +84,8 @@ pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
         ("monitor", None) => return Ok(OcfCode::NotRunning),
         ("monitor", Some(state)) => Check::of(call)?.monitor(state == FAILING),
         (watcher::ACTION, Some(_)) => Check::of(call).map(|it| it.watch()),
+        // Every member of a cloned group is notified if one asks for that.
+        ("notify", _) => Ok(()),
         ("validate-all", _) => Check::of(call)?.validate(),
         _ => Err(Failure::new(
             OcfCode::ErrUnimplemented,
@@ -115,7 +120,10 @@ fn stop(call: &Call, has_failed: bool) -> Result<(), Failure> {
 
 /// A check is also stopped alone, as when it is changed.
 fn is_server_stopping(call: &Call) -> bool {
-    let document = Cluster::connect(call).and_then(|mut cluster| cluster.document());
+    let Ok(mut cluster) = Cluster::connect(call) else {
+        return false;
+    };
+    let (document, me) = (cluster.document(), cluster.me);
     let plan = document.map(|it| scheduler::schedule(&it, time::now_s()).graph.synapses);
     let mut actions = plan
         .into_iter()
@@ -125,7 +133,8 @@ fn is_server_stopping(call: &Call) -> bool {
         it.operation == "stop"
             && it
                 .resource
-                .is_some_and(|it| Some(&*it.id) == call.meta(SERVER))
+                .is_some_and(|it| Some(scheduler::base_name(&it.id)) == call.meta(SERVER))
+            && it.node.as_deref() == Some(&me)
     })
 }
 
@@ -240,11 +249,13 @@ impl<'c> Check<'c> {
     fn server_runs_here(&self) -> bool {
         let runs = |mut cluster: Cluster| {
             let view = View::of(&cluster.document().ok()?, time::now_s());
-            let server = view.resources.get(view.find(self.call.meta(SERVER)?)?)?;
-            let mut nodes = server
-                .running_on
+            let server = self.call.meta(SERVER)?;
+            let instances = view
+                .resources
                 .iter()
-                .filter_map(|at| view.nodes.get(*at));
+                .filter(|it| scheduler::base_name(&it.id) == server);
+            let nodes = instances.flat_map(|it| &it.running_on);
+            let mut nodes = nodes.filter_map(|at| view.nodes.get(*at));
             Some(nodes.any(|node| node.name == cluster.me))
         };
         Cluster::connect(self.call).ok().and_then(runs) == Some(true)
@@ -324,7 +335,10 @@ impl<'c> Check<'c> {
         }
         let tried = self.tried(&cluster);
         if !tried.contains(&cluster.me) {
-            let is_homeless = self.next_node(&mut cluster, Weight::One)?.is_none();
+            let is_homeless = match instances::is_cloned(&view, &self.call.id) {
+                true => !self.others_serve(&mut cluster, Weight::One)?,
+                false => self.next_node(&mut cluster, Weight::One)?.is_none(),
+            };
             return Ok(is_homeless.then(|| {
                 "the next restart has to wait, and no other node can take over".to_owned()
             }));
@@ -361,8 +375,24 @@ impl<'c> Check<'c> {
     }
 
     fn has_untried_node(&self, cluster: &mut Cluster) -> Result<bool, String> {
+        let view = View::of_status(&cluster.document()?, time::now_s());
+        if instances::is_cloned(&view, &self.call.id) {
+            return self.others_serve(cluster, Weight::Barring);
+        }
         let next = self.next_node(cluster, Weight::Barring)?;
         Ok(next.is_some_and(|node| node != cluster.me && !self.tried(cluster).contains(&node)))
+    }
+
+    /// Whether the service of a cloned check would go on after its failure: here after a restart, or on a node where it passes.
+    fn others_serve(&self, cluster: &mut Cluster, weight: Weight) -> Result<bool, String> {
+        cluster.refresh()?;
+        let (document, tried) = (cluster.document()?, self.tried(cluster));
+        Ok(instances::goes_on(
+            &document,
+            (&self.call.id, &cluster.me),
+            weight,
+            &tried,
+        ))
     }
 
     /// Where this check would run after its failure, and so the server.
@@ -403,11 +433,21 @@ impl<'c> Check<'c> {
         })
     }
 
-    /// Deletes the attribute on all nodes. Returns whether that has worked.
+    /// Deletes the attribute on all nodes that have no check of their own. Returns whether that has worked.
     fn forget_failures(&self) -> bool {
         let forgotten = Cluster::connect(self.call).and_then(|mut cluster| {
-            let mut nodes = self.tried(&cluster).into_iter();
-            nodes.try_for_each(|node| cluster.set_on(&node, &self.attribute(), None))
+            let mut nodes = self.tried(&cluster);
+            if !nodes.is_empty()
+                && instances::is_cloned(
+                    &View::of_status(&cluster.document()?, time::now_s()),
+                    &self.call.id,
+                )
+            {
+                nodes.retain(|node| *node == cluster.me);
+            }
+            nodes
+                .into_iter()
+                .try_for_each(|node| cluster.set_on(&node, &self.attribute(), None))
         });
         forgotten.inspect_err(|text| eprintln!("{text}")).is_ok()
     }

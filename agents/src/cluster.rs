@@ -95,6 +95,21 @@ impl Cluster {
         })
     }
 
+    /// Whether the agent's primitive has this meta attribute switched on now. A recurring operation is told only what it had at first.
+    pub(crate) fn has_meta(&mut self, name: &str) -> bool {
+        let own = format!("/cib/configuration/resources//primitive[@id='{}']", self.id);
+        let found = match &mut self.source {
+            Source::Live(daemon) => daemon
+                .query(&format!("{own} | /cib/configuration/nodes"))
+                .ok(),
+            file => file.document().ok(),
+        };
+        let primitive = found.as_ref().and_then(|it| it.find_id(&self.id));
+        let mut pairs = primitive.into_iter().flat_map(Element::descendants);
+        let pair = pairs.find(|it| it.attr("name") == Some(name));
+        pair.and_then(|it| cib::value::boolean(it.attr("value")?)) == Some(true)
+    }
+
     /// The name by which people know the resource, which is that of its clone.
     pub(crate) fn service(&self) -> String {
         let id = self.clone_element().and_then(Element::id);

@@ -23,6 +23,7 @@ pub mod probe;
 mod programs;
 mod record;
 pub mod redis;
+mod route;
 mod scratch;
 pub mod script;
 mod watcher;
@@ -45,6 +46,9 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
             .map(|()| OcfCode::Success)
             .map_err(Failure::from),
         ["clients", words @ ..] => clients::run(words, &call)
+            .map(|()| OcfCode::Success)
+            .map_err(Failure::from),
+        ["route", words @ ..] => route::run(words, &call)
             .map(|()| OcfCode::Success)
             .map_err(Failure::from),
         ["redis", action] => redis::run(action, &call),

@@ -5,7 +5,7 @@ use cib::Element;
 use client::{nodes, time};
 use scheduler::{
     Failing, base_name,
-    view::{Resource, Role, View},
+    view::{Kind, Resource, Role, View},
 };
 
 /// How much a failure counts towards the `migration-threshold`.
@@ -55,17 +55,30 @@ impl Outlook {
 
     /// The node on which a primitive would run, in the promoted role if it has one.
     pub(crate) fn node_of(&self, primitive: &str) -> Option<String> {
+        self.nodes_of(primitive).into_iter().next()
+    }
+
+    /// The same for all its instances.
+    pub(crate) fn nodes_of(&self, primitive: &str) -> Vec<String> {
         let serves = |it: &&Resource| {
             scheduler::base_name(&it.id) == primitive
                 && (!it.in_promotable || it.role == Role::Promoted)
         };
-        let mut nodes = self
-            .0
-            .resources
-            .iter()
-            .filter(serves)
-            .flat_map(|it| &it.running_on);
-        Some(self.0.nodes.get(*nodes.next()?)?.name.clone())
+        let instances = self.0.resources.iter().filter(serves);
+        let nodes = instances.flat_map(|it| &it.running_on);
+        nodes
+            .filter_map(|at| Some(self.0.nodes.get(*at)?.name.clone()))
+            .collect()
+    }
+
+    /// Whether something that runs in this state would no longer run, apart from the instances of clones.
+    pub(crate) fn loses_any_of(&self, present: &View) -> bool {
+        let is_cloned = |at| present.resources[present.top_of(at)].kind == Kind::Clone;
+        let mut all = present.resources.indexed();
+        all.any(|(at, it)| {
+            let serves = it.kind == Kind::Primitive && !it.running_on.is_empty();
+            serves && !is_cloned(at) && self.node_of(&it.id).is_none()
+        })
     }
 }
 
@@ -75,7 +88,7 @@ pub(crate) fn starts_again(cluster: &mut Cluster, call: &Call) -> Result<bool, S
 }
 
 /// Whether the cluster would start a primitive on this node if it ran nowhere.
-fn would_start(mut document: Element, id: &str, node: &str) -> bool {
+pub(crate) fn would_start(mut document: Element, id: &str, node: &str) -> bool {
     forget(document.child_or_insert("status"), id);
     let synapses = scheduler::schedule(&document, time::now_s()).graph.synapses;
     let mut actions = synapses.into_iter().flat_map(|synapse| synapse.actions);
@@ -87,7 +100,7 @@ fn would_start(mut document: Element, id: &str, node: &str) -> bool {
 }
 
 /// Removes the histories of a primitive, in which the stop that is under way would hide the start.
-fn forget(parent: &mut Element, id: &str) {
+pub(crate) fn forget(parent: &mut Element, id: &str) {
     parent.retain_children(|it| it.name() != "lrm_resource" || it.id().map(base_name) != Some(id));
     parent.children_mut().for_each(|child| forget(child, id));
 }
