@@ -9,6 +9,7 @@ mod plan;
 mod probe;
 mod report;
 mod rights;
+mod switches;
 mod traces;
 mod verdict;
 mod watch;
@@ -160,6 +161,9 @@ fn drill(fault: &Fault, options: &Options) -> Result<u8, Failure> {
     }
     let outlook = Outlook::now(&mut source, fault, options)?;
     print(&report::prediction(&outlook.plan, &outlook.forecast));
+    for expected in &outlook.switches {
+        print(&expected.prediction());
+    }
     for warning in &outlook.warnings {
         print(&format!("{warning}\n"));
     }
@@ -195,6 +199,7 @@ struct Outlook {
     /// What it will leave for a person to mend.
     warnings: Vec<String>,
     probes: Vec<Probe>,
+    switches: Vec<switches::Expected>,
 }
 
 impl Outlook {
@@ -224,6 +229,9 @@ impl Outlook {
                 objections.push(format!("Without {node} the rest would have no quorum."));
             }
         }
+        let switches = switches::expected(&cib, &plan, &forecast);
+        let needed = Vec::from_iter(switches.iter().map(|it| it.switch.clone()));
+        objections.extend(crate::routes::obstacles(source, &view, &needed));
         let mut probes = options.probes();
         probe::check(&probes)?;
         let mut unchecked = Vec::new();
@@ -238,9 +246,14 @@ impl Outlook {
         };
         let mut warnings = crate::pgsql::warnings(&cib, ends);
         warnings.extend(diagnosis::checks::caveat(&unchecked));
+        let routed = probes.iter().filter(|it| checks::is_routed(&cib, it));
+        warnings.extend(routed.map(|probe| {
+            format!("The probe {probe} misses a part of the outage: a node that has that address answers itself, wherever Hetzner routes it.")
+        }));
         Ok(Self {
             warnings,
             probes,
+            switches,
             plan,
             forecast,
             objections,
@@ -302,6 +315,7 @@ fn carry_out(source: &mut Source, outlook: Outlook, options: &Options) -> Result
         forecast,
         objections,
         probes,
+        switches,
         ..
     } = outlook;
     let [limit, wait] = [options.limit, options.wait].map(Duration::from_millis);
@@ -336,7 +350,13 @@ fn carry_out(source: &mut Source, outlook: Outlook, options: &Options) -> Result
     }
     let (mut seen, events) = watch.end(source, &objections);
     seen.probes = probing.end();
-    let checks = verdict::judge(&plan, &forecast, &seen, options.max_downtime);
+    let mut checks = verdict::judge(&plan, &forecast, &seen, options.max_downtime);
+    let after = source.document().ok();
+    checks.extend(
+        switches
+            .iter()
+            .map(|it| it.check(&seen, after.as_ref(), options.max_downtime)),
+    );
     let withdrawn = Deed::Withdrawn(verdict::doubted(&forecast, &checks));
     let report = Report::new(&plan, forecast, seen, checks, events);
     let proved = Deed::Proved(report.proved.clone());

@@ -32,6 +32,7 @@ mod progress;
 mod removal;
 mod report;
 mod rolling;
+mod routes;
 mod scope;
 pub mod service;
 mod table;

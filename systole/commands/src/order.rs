@@ -102,6 +102,8 @@ pub(crate) struct Order {
     pub(crate) forecast: Option<Forecast>,
     /// Whether the change is undone if it misses its goal, even if no service is lost.
     pub(crate) needs_goal: bool,
+    /// What the command itself knows against the change. The person at the terminal is asked then.
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Order {
@@ -117,6 +119,7 @@ impl Order {
                 .unwrap_or_default(),
             forecast: predictable.map(|after| Forecast::of(before, after)),
             needs_goal: false,
+            warnings: Vec::new(),
             after,
         }
     }
@@ -156,6 +159,7 @@ impl Order {
         let is_harmless = self.forecast.as_ref().is_some_and(|f| {
             let ends = |_: &str, id: &str| f.demotes.contains(id);
             f.stops.iter().all(|name| meant.contains(name))
+                && self.warnings.is_empty()
                 && crate::pgsql::warnings(&self.before, ends).is_empty()
         });
         if !self.is_agreed(manner, (!is_harmless).then_some("Go on?"), report)? {
@@ -174,6 +178,7 @@ impl Order {
             let ends = |_: &str, id: &str| forecast.demotes.contains(id);
             let mut warnings = crate::pgsql::warnings(&self.before, ends);
             warnings.extend(copies::erased(&self.before, forecast));
+            warnings.extend(self.warnings.iter().cloned());
             if !warnings.is_empty() {
                 report.list("warnings", "Warning", &warnings);
             }

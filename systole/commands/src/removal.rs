@@ -26,7 +26,11 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 
 /// The ends of the names of attributes that agents keep for a resource, by the type of the agent. The property in which Redis's
 /// agent keeps the last primary is not among them: the data stays, and nothing else says which copy is the newest.
-const KEPT_BY_AGENTS: [(&str, &[&str]); 4] = [
+const KEPT_BY_AGENTS: [(&str, &[&str]); 5] = [
+    (
+        "hetzner-failover-ip",
+        &[cib::routes::RECORD, cib::routes::SHORTAGE],
+    ),
     ("check", &[ocf_agents::check::FAILED]),
     ("postgresql", &[ocf_agents::postgresql::RECORD]),
     ("redis", &[ocf_agents::postgresql::RECORD]),

@@ -18,6 +18,7 @@ mod promote;
 mod relations;
 mod remove;
 mod repetition;
+mod routes;
 mod server_settings;
 mod set;
 mod settings;

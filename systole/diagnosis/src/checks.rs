@@ -67,10 +67,17 @@ pub fn unchecked(document: &Element) -> Vec<&str> {
     let tops = || resources.into_iter().flat_map(Element::children);
     let has = |service: &str, is_meant: fn(&Element) -> bool| {
         let mut own = tops().filter(|top| meta(top, scheduler::SERVICE) == Some(service));
-        own.any(|top| is_meant(top) || top.children_named("primitive").any(is_meant))
+        own.any(|top| {
+            is_meant(top)
+                || top
+                    .descendants()
+                    .filter(|it| it.name() == "primitive")
+                    .any(is_meant)
+        })
     };
     let mains = tops().filter(|top| {
-        top.name() != "clone" && meta(top, crate::verification::TEMPLATE) != Some("job")
+        meta(top, cib::options::clone::PROMOTABLE.name).is_none()
+            && meta(top, crate::verification::TEMPLATE) != Some("job")
     });
     let names = mains.filter_map(|top| {
         top.id()

@@ -19,6 +19,7 @@ mod private_attributes;
 mod redis;
 mod restarts;
 pub mod rolling;
+pub mod routes;
 mod settled_state;
 pub mod status;
 pub mod takeover;

@@ -26,6 +26,7 @@ mod problems;
 mod recorded;
 mod remotes;
 mod rooms;
+mod routes;
 mod services;
 mod split_address;
 mod votes;
@@ -664,6 +665,8 @@ impl Answer {
         problems.extend(checks::silent(cib, view));
         problems.extend(converted::problems(cib, view));
         problems.extend(services.down);
+        let routed = crate::routes::all(cib);
+        problems.extend(routes::problems(&routed, view, now_s));
         problems.extend(copies::incomplete(&reported));
         problems.extend(copies::held_and_starting(view));
         if !is_limited {
@@ -759,6 +762,7 @@ impl Answer {
         notes.extend(converted::note(cib));
         notes.extend(split_address::notes(view));
         notes.extend(connections::notes(cib, view));
+        notes.extend(routes::notes(&routed, view, now_s));
         notes.extend(by_hand::notes(cib, view));
         notes.extend(Claim::find(cib).map(|claim| of_drill(&claim, now_s)));
         notes.extend(problems::probable_mistake(cib));

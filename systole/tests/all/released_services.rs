@@ -219,3 +219,42 @@ fn the_status_says_what_a_kernel_lacks_for_the_clients() {
         "{said}"
     );
 }
+
+#[test]
+fn the_command_that_status_names_has_a_released_service_follow_its_route_without_a_restart() {
+    let command = "service set new --follow-route";
+    for words in ["--hetzner --check", "--hetzner --clone"] {
+        let ((old, request), new) = (released("4e8fc1dc", words), cluster());
+        old.expect(
+            "crm_simulate -x cib.xml -S -O cib.xml -u alpha -u beta -u gamma",
+            0,
+            "",
+        );
+        assert!(old.run("status", &[]).out.contains(command), "{words}");
+        old.expect(command, 0, "Nothing starts, stops or moves");
+        assert!(old.cib().contains("192.0.2.100 node="), "{words}");
+        assert!(!old.run("status", &[]).out.contains(command), "{words}");
+        old.expect_no_change(command, 0, "new is unchanged");
+        old.expect_no_change(&request, 0, "new is unchanged");
+        new.expect(&request, 0, "");
+        assert!(!new.run("status", &[]).out.contains(command), "{words}");
+    }
+    released("4e8fc1dc", "nfs")
+        .0
+        .expect_no_change(command, 64, "no address that Hetzner routes");
+}
+
+#[test]
+fn the_status_says_which_node_is_short_of_orders() {
+    let (place, _) = released("4e8fc1dc", "--hetzner --clone");
+    place.expect("crm_simulate -x cib.xml -S -O cib.xml -u alpha", 0, "");
+    for (until_s, is_told) in [("99999999999", true), ("5", false)] {
+        let value = format!("orders until {until_s}");
+        place.run(
+            "crm_attribute -N alpha -l reboot -n new-route-short-of -v",
+            &[&value],
+        );
+        let said = place.run("status", &[]).out;
+        assert_eq!(said.contains("alpha is short of orders"), is_told, "{said}");
+    }
+}

@@ -70,7 +70,7 @@ fn the_route_of_any_other_service_goes_with_its_server() {
         ("--unit nginx --check 80", "container = site-server"),
         (
             "--agent systemd:a",
-            "site-a: systemd:a, checked every 10s site-route:",
+            "first start site, then start site-route",
         ),
         (
             "--template redis --force",
@@ -114,9 +114,9 @@ fn what_cannot_work_adds_nothing() {
             "means nothing",
         ),
         (
-            "--hetzner --address 203.0.113.7 --check 80",
+            "--hetzner --address 203.0.113.7 --template redis --check 80",
             64,
-            "several nodes",
+            "asks the server by itself",
         ),
         (
             "--hetzner --address 203.0.113.7 --unit a --clone --device /dev/a --directory /a",
@@ -126,4 +126,164 @@ fn what_cannot_work_adds_nothing() {
     ] {
         place.expect_no_change(&format!("service add new {words}"), code, says);
     }
+}
+
+/// Writes what the agent of a route would have recorded.
+fn leads_to(place: &Place, route: &str, node: &str) {
+    let (name, value) = (
+        format!("{route}-leads-to"),
+        format!("203.0.113.7 node={node}"),
+    );
+    let answer = place.run("crm_attribute", &["-n", &name, "-v", &value]);
+    assert_eq!(answer.code, Some(0), "{answer:?}");
+}
+
+/// Lets the cluster act, with a start that fails and bars its node, and then come to rest. Returns what it has done after that failure.
+fn after_failed_start(place: &Place, route: &str, node: &str) -> String {
+    let fails = format!("crm_simulate -x cib.xml -S -O cib.xml -F {route}_start_0@{node}=1");
+    place.run(&fails, &[]);
+    let count =
+        format!("crm_attribute -N {node} -l reboot -n fail-count-{route}#start_0 -v INFINITY");
+    place.expect(&count, 0, "");
+    let plan = place.expect("crm_simulate -x cib.xml -R", 0, "");
+    place.settle();
+    Vec::from_iter(plan.split_whitespace()).join(" ")
+}
+
+#[test]
+fn a_service_starts_where_its_address_leads_unless_it_is_kept_off_that_node() {
+    for rest in ["", "--unit nginx", "--unit nginx --clone"] {
+        for (node, other) in [("alpha", "beta"), ("beta", "alpha")] {
+            let place = with_devices(&["robot"]);
+            place.expect(&format!("{ADD} {rest}"), 0, "");
+            leads_to(&place, "site-route", node);
+            place.settle();
+            place.expect("service list", 0, &format!("runs on {node} at"));
+            place.expect(
+                &format!("explain site --on {node}"),
+                0,
+                "its address is routed to",
+            );
+            place.expect(&format!("crm_resource --ban -r site -N {node}"), 0, "");
+            place.settle();
+            place.expect("crm_resource --clear -r site", 0, "");
+            place.settle();
+            place.expect("service list", 0, &format!("runs on {other} at"));
+        }
+    }
+}
+
+#[test]
+fn a_failing_route_does_not_move_a_server_away_from_its_traffic() {
+    for node in ["alpha", "beta"] {
+        let place = with_devices(&["robot"]);
+        place.expect(&format!("{ADD} --address 203.0.113.8 --unit nginx"), 0, "");
+        leads_to(&place, "site-route", node);
+        let plan = after_failed_start(&place, "site-route-2", node);
+        assert!(plan.contains("Stop site-route-2"), "{plan}");
+        for part in ["site-server", "site-route"] {
+            place.expect(
+                &format!("crm_resource -W -r {part}"),
+                0,
+                &format!("running on: {node}"),
+            );
+        }
+    }
+}
+
+#[test]
+fn a_server_returns_to_its_traffic_if_the_switch_fails() {
+    let place = with_devices(&["robot"]);
+    place.expect(&format!("{ADD} --unit nginx"), 0, "");
+    leads_to(&place, "site-route", "alpha");
+    place.expect("crm_standby -N alpha -v on", 0, "");
+    after_failed_start(&place, "site-route", "beta");
+    place.expect("crm_resource -W -r site-server", 0, "running on: beta");
+    place.expect("crm_standby -N alpha -v off", 0, "");
+    place.settle();
+    place.expect("service list", 0, "runs on alpha at");
+}
+
+#[test]
+fn no_route_waits_for_another() {
+    for rest in ["--unit nginx", "--unit nginx --clone"] {
+        let place = with_devices(&["robot"]);
+        place.expect(&format!("{ADD} --address 203.0.113.8 {rest}"), 0, "");
+        leads_to(&place, "site-route", "alpha");
+        let fails = "crm_simulate -x cib.xml -S -F site-route_start_0@alpha=1 -D graph.dot";
+        place.run(fails, &[]);
+        let graph = place.read("graph.dot");
+        let first = r#""site-route_start_0 alpha" -> "site-route-2_start_0 alpha""#;
+        assert!(
+            graph.contains("site-route-2_start_0 alpha") && !graph.contains(first),
+            "{graph}"
+        );
+    }
+}
+
+#[test]
+fn the_choice_of_a_primary_comes_before_the_route() {
+    for (scores, primary) in [
+        ([100, 101], "beta"),
+        ([100, 100], "alpha"),
+        ([100, 100], "beta"),
+    ] {
+        let place = with_devices(&["robot"]);
+        place.expect(&format!("{ADD} --template redis --force"), 0, "");
+        place.settle();
+        leads_to(
+            &place,
+            "site-route",
+            if scores[0] == scores[1] {
+                primary
+            } else {
+                "alpha"
+            },
+        );
+        for (node, score) in ["alpha", "beta"].into_iter().zip(scores) {
+            place.expect(
+                &format!("crm_attribute -N {node} -n master-site-server -v {score}"),
+                0,
+                "",
+            );
+        }
+        place.settle();
+        place.expect(
+            "crm_resource -W -r site-route",
+            0,
+            &format!("running on: {primary}"),
+        );
+    }
+}
+
+#[test]
+fn a_server_on_every_node_is_restarted_for_its_check_before_the_route_moves() {
+    let place = with_devices(&["robot"]);
+    place.expect(&format!("{ADD} --unit nginx --clone"), 0, "");
+    leads_to(&place, "site-route", "alpha");
+    place.settle();
+    place.expect("status", 1, "systole service set site --check");
+    let added = place.expect("service set site --check 80", 0, "Start site-check");
+    assert!(
+        !added.contains("site-server:") && !added.contains("Migrate"),
+        "{added}"
+    );
+    place.settle();
+    let fails = "crm_simulate -x cib.xml -S -O cib.xml -i site-check_monitor_2000@alpha=1";
+    let first = place.expect(fails, 0, "site-server start on alpha");
+    assert!(!first.contains("on beta"), "{first}");
+    place.settle();
+    place.expect(fails, 0, "site-server stop on alpha");
+    place.settle();
+    place.expect("crm_resource -W -r site-route", 0, "running on: beta");
+}
+
+#[test]
+fn any_server_on_every_node_can_have_a_check() {
+    let place = with_devices(&["robot"]);
+    let add = "service add all --agent systemd:a --clone --check 80";
+    place.expect(add, 0, "container = all-a");
+    place.expect_no_change(add, 0, "all is unchanged");
+    place.expect("service set all --no-check", 0, "");
+    assert!(!place.cib().contains("all-check"));
 }

@@ -162,7 +162,11 @@ fn a_wrong_check_adds_nothing() {
         (web, "--check 80 --check-failures 0", "1 to 100"),
         (web, "--check 80 --check-interval 0", "--check-interval"),
         (web, "--check-failures 2", "say what to ask"),
-        ("--agent systemd:a --clone", "--check 80", "several nodes"),
+        (
+            "--agent systemd:a --clone --meta globally-unique=true",
+            "--check 80",
+            "several nodes",
+        ),
         (
             "--template redis --address 192.0.2.100",
             "--check 80",

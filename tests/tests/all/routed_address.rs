@@ -131,7 +131,13 @@ fn no_planned_move_in_the_cloud_refuses_a_connection() {
     site.run("crm_resource --ban --resource site --node gamma");
     site.shows("systole node online gamma --yes --hold 0", &["beta"]);
     let drill = "systole drill move site --to alpha --live --yes --hold 0";
-    site.shows(drill, &["beta", "alpha"]);
+    let mut report = String::new();
+    assert_eq!(
+        site.seen_during(|| report = site.run(drill)),
+        ["beta", "alpha"]
+    );
+    assert_has(&report, "Predicted outage: none, because beta answers");
+    assert_has(&report, "no outage; the switch took");
     site.shows(
         "systole drill standby alpha --live --yes --hold 0",
         &["alpha", "beta"],
@@ -154,6 +160,7 @@ fn no_planned_move_in_the_cloud_refuses_a_connection() {
     let before = server();
     site.run("systole service restart site --yes --hold 0");
     assert_ne!(server(), before, "a restart is meant for the servers");
+    assert_has(&site.run("systole service list"), "runs on alpha");
 
     site.run("systole service remove site --yes");
     assert!(!site.run("cibadmin --query").contains("site-"));
@@ -200,4 +207,35 @@ fn a_floating_address_comes_back_from_a_change_by_hand_and_leaves_a_lost_node() 
 
     site.0.must("kill", &["alpha", "--keep"]);
     patient.until("another has it", || is_answered_by("beta"));
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_drill_measures_the_outage_of_a_switch_and_a_restart_needs_none() {
+    let options = format!("--address {ADDRESS} --hetzner --agent ocf:test:Greeter");
+    let Some(site) = Site::up("hetzner-cloud", &options) else {
+        return;
+    };
+    site.run("crm_resource --ban --resource site --node gamma");
+    site.run("systole node online gamma --yes --hold 0");
+    let report = site.run("systole drill move site --live --yes --hold 0");
+    assert_has(
+        &report,
+        "Predicted outage: some seconds, plus the time to stop",
+    );
+    assert_has(&report, "outage of ");
+
+    // The lab writes this file at every switch.
+    let last_switch = || fs::read(site.0.dir().join(format!("shared/failover-{ADDRESS}"))).unwrap();
+    let before = last_switch();
+    site.run("systole service restart site --yes --hold 0");
+    site.run("systole service stop site --yes; systole service start site --yes --hold 0");
+    assert_eq!(last_switch(), before);
+
+    site.run("systole service stop site --yes");
+    site.run(&format!("systole fence route {ADDRESS} --to 192.0.2.1"));
+    assert_has(
+        &site.run("systole service start site --yes --hold 0"),
+        "site runs on alpha",
+    );
 }

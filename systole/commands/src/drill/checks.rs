@@ -15,10 +15,22 @@ pub(super) fn probes(document: &Element) -> Vec<Probe> {
     let is_usable = |it: &Probe| {
         it.address()
             .is_some_and(|address| !address.ip().is_loopback())
+            && !is_routed(document, it)
             && probe::check(std::slice::from_ref(it)).is_ok()
     };
     settings
         .map(|it| it.probe().clone())
         .filter(is_usable)
         .collect()
+}
+
+/// Whether a probe asks an address that Hetzner routes.
+pub(super) fn is_routed(document: &Element, probe: &Probe) -> bool {
+    let mut routed = document
+        .child("configuration")
+        .into_iter()
+        .flat_map(cib::addresses::routed);
+    probe
+        .address()
+        .is_some_and(|asked| routed.any(|it| it.is_of(&asked.ip().to_string())))
 }

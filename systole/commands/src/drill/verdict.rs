@@ -33,7 +33,7 @@ pub(super) struct Seen {
 /// The verdict on one thing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Check {
-    /// `resource`, `probe` or `cluster`.
+    /// `resource`, `probe`, `address` or `cluster`.
     pub(super) kind: &'static str,
     pub(super) name: String,
     /// What happened to it.
@@ -169,7 +169,7 @@ fn probe(measured: &Measured, seen: &Seen, max_ms: Option<u64>) -> Check {
     }
 }
 
-fn too_long(down_ms: Option<i64>, max_ms: Option<u64>) -> Option<String> {
+pub(super) fn too_long(down_ms: Option<i64>, max_ms: Option<u64>) -> Option<String> {
     let max_ms = i64::try_from(max_ms?).ok()?;
     let down_ms = down_ms.filter(|ms| *ms > max_ms)?;
     Some(format!(

@@ -3,7 +3,7 @@
 use super::{
     agents, copies,
     list::Service,
-    outline, outlook, repetition,
+    outline, outlook, repetition, routes,
     settings::{self, PARAMETERS},
     template,
     wish::{Template, Wish},
@@ -64,6 +64,9 @@ impl Add {
         }
         let is_copied = self.choose_data(&source, &document, &mut new, report)?;
         refuse_taken_ids(&document, &new)?;
+        if self.wish.hetzner.is_some() {
+            routes::record_new(&mut source, &document, &mut new)?;
+        }
         self.show(&name, &new, report);
         let mut future = document.clone();
         config::merge(future.child_or_insert("configuration"), &new);

@@ -1,9 +1,8 @@
 //! The check of a service: the options `--check…` of `add` and `set`, and the resource that they make.
 
 use super::{
-    outline,
+    outline, routes,
     settings::{self, PARAMETERS},
-    template,
 };
 use crate::{
     compare::survey,
@@ -12,7 +11,10 @@ use crate::{
 };
 use cib::{
     Element,
-    options::resource::{FAILURE_TIMEOUT, MIGRATION_THRESHOLD},
+    options::{
+        clone::{GLOBALLY_UNIQUE, PROMOTABLE},
+        resource::{FAILURE_TIMEOUT, MIGRATION_THRESHOLD},
+    },
 };
 use clap::Args;
 use client::{Failure, source::Source, values};
@@ -84,7 +86,7 @@ impl Check {
                     "{name} has no check: say what to ask with --check"
                 )));
             }
-            create(configuration, &main, has_default_threshold)?;
+            create(configuration, name, &main, has_default_threshold)?;
         }
         if let Some((kind, value)) = &self.check {
             if let Some(ip) = named_address(&main, value).map_err(Failure::usage)? {
@@ -173,7 +175,7 @@ pub(super) fn forget(source: &mut Source, service: &str) -> Result<(), Failure> 
 /// Has the checks in the configuration `after` ask the addresses that their services have got since the document `before`.
 pub(super) fn follow_addresses(before: &Element, after: &mut Element) -> Result<(), Failure> {
     let moved = config::section(before, "resources").filter_map(|top| {
-        let name = top.id()?;
+        let name = config::meta(top, SERVICE).or(top.id())?;
         let asked = config::parameter(of(after, name)?, agent::IP)?;
         let (address, _) = addresses(top).find(|(_, ip)| *ip == asked)?;
         let (_, new) = addresses(after).find(|(id, _)| *id == address)?;
@@ -226,25 +228,29 @@ pub(super) fn trial(
         .collect())
 }
 
+/// The outermost resource that has the server of a service.
 fn main_resource<'c>(configuration: &'c Element, name: &str) -> Result<&'c Element, Failure> {
+    let id = routes::servers_of(configuration, name).unwrap_or(name);
     let mut tops = configuration
         .children_named("resources")
         .flat_map(Element::children);
-    let Some(main) = tops
-        .find(|top| top.id() == Some(name))
-        .filter(|it| !is_check(it))
-    else {
+    let Some(main) = tops.find(|top| top.id() == Some(id)).filter(|it| {
+        !is_check(it)
+            && (id != name
+                || config::meta(it, SERVICE)
+                    .is_none_or(|own| routes::servers_of(configuration, own) != Some(id)))
+    }) else {
         return Err(Failure::usage(format!(
             "{name} is only a part: a check belongs to the whole service"
         )));
     };
+    let is_on = |option| config::meta(main, option).and_then(cib::value::boolean) == Some(true);
     let why = match (main.name(), config::meta(main, TEMPLATE)) {
         (_, Some("postgresql" | "redis")) => "its agent asks the server by itself",
         (_, Some("vm" | "job")) => "a check asks a server on the node itself",
-        ("group" | "primitive", _) if template::servers_of(configuration, name).is_none() => {
-            return Ok(main);
-        }
-        _ => "it runs on several nodes",
+        ("group" | "primitive", _) => return Ok(main),
+        ("clone", _) if !is_on(PROMOTABLE.name) && !is_on(GLOBALLY_UNIQUE.name) => return Ok(main),
+        _ => "it runs on several nodes that are not alike",
     };
     Err(Failure::usage(format!(
         "{name} cannot have a check, because {why}"
@@ -252,12 +258,17 @@ fn main_resource<'c>(configuration: &'c Element, name: &str) -> Result<&'c Eleme
 }
 
 /// Adds a check that has no question yet, as the last member of the service's group, or else beside its only resource.
+/// A server on every node has it in the group within its clone.
 fn create(
     configuration: &mut Element,
+    name: &str,
     main: &Element,
     has_default_threshold: bool,
 ) -> Result<(), Failure> {
-    let (name, server) = (main.id().unwrap_or_default(), server(main));
+    let inner = main
+        .children()
+        .find(|it| main.name() == "clone" && ["group", "primitive"].contains(&it.name()));
+    let server = server(inner.unwrap_or(main));
     let (id, server_id) = (id(name), server.id().unwrap_or_default());
     if configuration.find_id(&id).is_some() {
         let text = format!("the check would be called '{id}', but something else has that name");
@@ -283,10 +294,18 @@ fn create(
     if !has_default_threshold && config::meta(main, MIGRATION_THRESHOLD.name).is_none() {
         meta.push((MIGRATION_THRESHOLD.name, FAILURES_ON_A_NODE));
     }
+    let group_id = settings::unused_id(configuration, &format!("{name}-group"));
     let resources = configuration.child_or_insert("resources");
-    let group = resources
-        .children_mut()
-        .find(|top| top.name() == "group" && top.id() == Some(name));
+    let top = resources.children_mut().find(|top| top.id() == main.id());
+    let group = top.and_then(|top| match inner {
+        Some(only) if only.name() == "primitive" => {
+            top.retain_children(|it| it != only);
+            top.push(config::element("group", &group_id).with_child(only.clone()));
+            top.child_mut("group")
+        }
+        Some(_) => top.child_mut("group"),
+        None => Some(top).filter(|it| it.name() == "group"),
+    });
     match group {
         Some(group) => group.push(config::with_meta(check, &meta)),
         None => {

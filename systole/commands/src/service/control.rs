@@ -1,7 +1,7 @@
 //! `systole service start`, `stop`, `restart`, `move` and `cleanup`: each makes the change that `crm_resource` would, waits for
 //! its effect and says what it was. They also take any other resource.
 
-use super::{in_place, subject::Subject, template};
+use super::{in_place, routes, subject::Subject};
 use crate::{
     configuration as config,
     forecast::{Forecast, Goal},
@@ -14,7 +14,7 @@ use cib::{Element, options::resource::TARGET_ROLE};
 use clap::Args;
 use client::{Failure, exit, nodes, source::Source, time, values};
 use dashboard::commands::Command;
-use diagnosis::copies::Copy;
+use diagnosis::{copies::Copy, drill::Placement};
 use scheduler::view::View;
 use serde_json::json;
 
@@ -66,7 +66,13 @@ pub(super) struct Cleanup {
 
 impl Switch {
     pub(super) fn run(&self, starts: bool, report: &mut Report) -> Result<u8, Failure> {
-        let (mut source, document, subject) = look(&self.name, report)?;
+        let (mut source, mut document, subject) = look(&self.name, report)?;
+        if starts
+            && !self.manner.dry_run
+            && routes::probe_stopped(&mut source, &document, &self.name)?
+        {
+            document = source.document()?;
+        }
         let role = if starts { "Started" } else { "Stopped" };
         let steps = subject.ids.iter().map(|id| set_role(id, role));
         let goal = |view: &View| match starts {
@@ -134,7 +140,7 @@ impl Restart {
     /// Of a service whose routes move alone, the servers are meant.
     fn restarted<'a>(&'a self, document: &'a Element) -> &'a str {
         let configuration = document.child("configuration");
-        let servers = configuration.and_then(|it| template::servers_of(it, &self.name));
+        let servers = configuration.and_then(|it| routes::servers_of(it, &self.name));
         servers.unwrap_or(&self.name)
     }
 
@@ -196,6 +202,9 @@ impl Move {
         if end.is_some_and(|end| goal(end) != Goal::Reached) {
             return Err(self.hopeless(&id, to.as_deref()));
         }
+        let [before, after] = [&present, end.unwrap_or(&present)].map(Placement::of);
+        let switches = crate::routes::switches(&document, &before, &after);
+        order.warnings = crate::routes::obstacles(&source, &present, &switches);
         if let Some((document, view)) =
             order.carry_out(&mut source, &self.manner, report, &[], goal)?
         {

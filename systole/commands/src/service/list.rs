@@ -139,7 +139,7 @@ impl Service {
             .collect();
         let parts = parts::of(view, &resources);
         // If the servers run everywhere, the service is where its routes are.
-        let servers = format!("{name}-{}", super::template::SERVERS);
+        let servers = format!("{name}-{}", super::routes::SERVERS);
         let (servers, placed): (Vec<_>, Vec<_>) =
             resources.iter().cloned().partition(|id| *id == servers);
         let placed = parts::of(view, &placed);

@@ -1,7 +1,10 @@
 //! Shows resources and constraints in words.
 
 use crate::configuration::{self as config, SERVICE, TEMPLATE};
-use cib::{Element, options::clone::PROMOTABLE};
+use cib::{
+    Element,
+    options::{clone::PROMOTABLE, group::ORDERED},
+};
 
 /// The lines for a `<configuration>` that a template has made.
 pub(super) fn lines(new: &Element) -> Vec<String> {
@@ -35,6 +38,9 @@ fn headline(element: &Element) -> String {
     let of = |name| element.attr(name).unwrap_or_default();
     let id = of("id");
     match element.name() {
+        "group" if config::meta(element, ORDERED.name) == Some("false") => {
+            format!("{id}: these run on one node")
+        }
         "group" => format!("{id}: these run on one node, and start in this order"),
         "clone" if config::meta(element, PROMOTABLE.name).is_none() => {
             format!("{id}: this runs on every node")

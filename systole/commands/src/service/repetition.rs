@@ -105,8 +105,13 @@ fn was_chosen(key: &Key<'_>, value: &str, [plain, document]: [&Element; 2], name
     match (key.kind, key.operation) {
         (Kind::Parameter, _) => key.name == NODE_LIST,
         (Kind::Meta, _) if key.name == FAILURE_TIMEOUT.name => {
-            // A check has the time of its service.
-            let own = if is_check(resource) {
+            // A check has the time of its service, and so has a route that was in its group.
+            let was_member = || {
+                plain
+                    .child("resources")
+                    .is_some_and(|all| all.children().all(|it| it.id() != Some(key.resource)))
+            };
+            let own = if is_check(resource) || was_member() {
                 name
             } else {
                 key.resource

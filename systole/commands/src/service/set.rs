@@ -5,6 +5,7 @@ use super::{
     check::{self, Check},
     connections,
     relations::{self, Dependent, Relations},
+    routes,
     server_settings::{self, Change},
     settings::{self, META, PARAMETERS, Settings},
     subject::Subject,
@@ -29,7 +30,7 @@ use std::collections::BTreeSet;
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args([
     "parameters", "unset", "meta", "unset_meta", "op", "after", "with", "apart_from", "independent_of",
     "check", "check_interval", "check_timeout", "check_failures", "check_successes", "check_grace", "no_check",
-    "reset_connections",
+    "reset_connections", "follow_route",
 ]))]
 pub(super) struct Set {
     /// A service, one of its parts, or any other resource.
@@ -58,6 +59,9 @@ pub(super) struct Set {
     /// Have its addresses tell their clients when they move, as those of a new service do. Nothing is restarted.
     #[arg(long)]
     reset_connections: bool,
+    /// Have it prefer the node to which Hetzner routes its address, as a new service does. Nothing is restarted or switched.
+    #[arg(long)]
+    follow_route: bool,
     /// Do not restart PostgreSQL for the settings that need that.
     #[arg(long)]
     no_restart: bool,
@@ -90,6 +94,16 @@ impl Set {
         }
         let mut unfit = self.edit(after.child_or_insert("configuration"), &subject, &view)?;
         self.edit_check(&before, after.child_or_insert("configuration"))?;
+        if self.follow_route {
+            let configuration = after.child_or_insert("configuration");
+            if !routes::follow(configuration, &self.name)? {
+                return Err(Failure::usage(format!(
+                    "{} has no address that Hetzner routes",
+                    self.name
+                )));
+            }
+            routes::record_running(configuration, &before, &self.name);
+        }
         unfit.extend(postponed_restarts(&view, &before, &after));
         report.list(
             "changes",

@@ -14,11 +14,11 @@ mod web;
 
 pub(super) use postgresql::{NODE_LIST, postgresql_primitive};
 pub(super) use redis::WAIT_FOR_LAST_PRIMARY;
-pub(super) use routed::{SERVERS, servers_of};
 
 use super::{
     connections, outline,
     relations::{Dependent, colocation},
+    routes,
     wish::{Template, Wish},
 };
 use crate::configuration::{self as config, SERVICE, TEMPLATE};
@@ -61,6 +61,10 @@ pub(super) fn make(
     wish.settings.apply(&mut new, name)?;
     let has_threshold = config::has_default(document, MIGRATION_THRESHOLD.name);
     wish.check.apply(&mut new, name, has_threshold)?;
+    // A service that exists keeps what it has.
+    if wish.hetzner.is_some() && !routes::are_ignored(document, name) {
+        routes::follow(&mut new, name)?;
+    }
     Ok(new)
 }
 

@@ -4,10 +4,13 @@ use super::{
     converted::failing_tracker,
     problems::{Problem, problem},
 };
-use crate::checks;
+use crate::{checks, verification::retries::meta};
 use cib::Element;
 use ocf_agents::check;
-use scheduler::view::{Kind, View};
+use scheduler::{
+    base_name,
+    view::{Kind, Resource, View},
+};
 
 pub(super) fn silent(cib: &Element, view: &View) -> Vec<Problem> {
     let problems = view.resources.indexed().filter_map(|(at, part)| {
@@ -16,7 +19,7 @@ pub(super) fn silent(cib: &Element, view: &View) -> Vec<Problem> {
         let top = view.resources.get(view.top_of(at))?;
         let (name, node) = (&top.name, &node.name);
         Some(match part.agent == check::AGENT {
-            true if top.kind == Kind::Clone => failing_tracker(&part.name, node, why),
+            true if top.kind == Kind::Clone && !has_server(cib, part) => failing_tracker(&part.name, node, why),
             true => problem(
                 format!("The check {} FAILS on {node}, where the service stays up without a restart: {why}.", part.name),
                 format!("repair the server or what it depends on; the check goes on. To try every node again: systole service cleanup {name}"),
@@ -28,6 +31,13 @@ pub(super) fn silent(cib: &Element, view: &View) -> Vec<Problem> {
         })
     });
     problems.collect()
+}
+
+fn has_server(cib: &Element, check: &Resource) -> bool {
+    let primitive = cib
+        .child("configuration")
+        .and_then(|it| it.find_id(base_name(&check.id)));
+    primitive.is_some_and(|it| meta(it, check::SERVER).is_some())
 }
 
 pub(super) fn note(cib: &Element) -> Option<Problem> {

@@ -2,29 +2,16 @@
 
 use super::{Made, Maker, Part, numbered, part::ip_and_bits};
 use crate::{
-    configuration::{self as config, ROUTE_AGENT, SERVICE},
-    service::relations::{colocation, order},
+    configuration::{self as config, ROUTE_AGENT},
+    service::{
+        relations::{colocation, order},
+        routes::SERVERS,
+    },
 };
 use cib::{Element, options::resource::ALLOW_MIGRATE};
 use client::{Failure, exit};
 use std::{collections::BTreeSet, net::IpAddr};
 use stonithd_plugins::routing;
-
-/// The end of the id of the clone that has the addresses and servers, if only the routes move.
-pub(in crate::service) const SERVERS: &str = "servers";
-
-/// Returns the id of that clone, if the service has one.
-pub(in crate::service) fn servers_of<'c>(
-    configuration: &'c Element,
-    name: &str,
-) -> Option<&'c str> {
-    let clone = configuration
-        .child("resources")?
-        .find_id(&format!("{name}-{SERVERS}"))?;
-    clone
-        .id()
-        .filter(|_| config::meta(clone, SERVICE) == Some(name))
-}
 
 /// # Errors
 /// No fence device has the login, or another resource routes one of the addresses.
@@ -112,7 +99,7 @@ impl Maker<'_> {
         })
     }
 
-    /// The routes come last in a group: no slow switch is spent on a server that does not start, and repairing a route restarts no server.
+    /// The routes come last in a group, where the options of the service reach them. A new service then [takes them out](crate::service::routes::follow).
     pub(super) fn with_routes(&self, group: Element) -> Element {
         let routes = self.routes().map(|route| self.member(&route));
         routes.fold(group, Element::with_child)
