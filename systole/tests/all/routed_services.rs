@@ -273,6 +273,9 @@ fn a_server_on_every_node_is_restarted_for_its_check_before_the_route_moves() {
     let first = place.expect(fails, 0, "site-server start on alpha");
     assert!(!first.contains("on beta"), "{first}");
     place.settle();
+    // A simulation does not count failures.
+    let count = "crm_attribute -N alpha -l reboot -n fail-count-site-check#monitor_2000 -v 2";
+    place.expect(count, 0, "");
     place.expect(fails, 0, "site-server stop on alpha");
     place.settle();
     place.expect("crm_resource -W -r site-route", 0, "running on: beta");
