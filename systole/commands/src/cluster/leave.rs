@@ -26,7 +26,7 @@ use tokio::time::sleep;
 use transport::{
     config::Config,
     identity::Identity,
-    join,
+    join::{self, JoinError},
     members::{List, Member},
 };
 
@@ -131,7 +131,10 @@ async fn remove_self(
     let others = others(config).await;
     let identity = Identity::load(&config.paths.identity_dir, own, &config.cluster.id)?;
     let unmanaged = unmanaged(config).await;
-    match (unmanaged.is_empty(), others.is_empty()) {
+    match (
+        unmanaged.is_empty(),
+        others.members.is_empty() || others.are_away,
+    ) {
         (true, _) => {}
         (false, true) => eprintln!(
             "warning: these resources are not managed, so they stay running here until you stop them: {unmanaged}"
@@ -152,12 +155,16 @@ async fn remove_self(
         .into(),
         _ => error,
     })?;
-    struck_off(config, &identity, &others).await?;
+    let is_recorded = struck_off(config, &identity, &others).await?;
     forget_everything(path, &config.paths, report)?;
-    say(format_args!(
-        "'{own}' is no longer a member of cluster '{}'.",
-        config.cluster.name
-    ));
+    let cluster = &config.cluster.name;
+    say(match is_recorded {
+        true => format!("'{own}' is no longer a member of cluster '{cluster}'."),
+        false => format!(
+            "'{own}' has forgotten cluster '{cluster}', but NO other member has recorded that. Unless they have removed it before, \
+             they still count its vote. To remove it, run this on one of them: systole cluster leave --node {own}"
+        ),
+    });
     Ok(())
 }
 
@@ -170,26 +177,38 @@ async fn unmanaged(config: &Config) -> String {
     Active::on(&document, own, now_s).unmanaged.join(", ")
 }
 
-/// Returns the running members as crmd sees them; without crmd, those that it knew last, or else those of the
+/// The members that can record the removal of this node.
+#[derive(Debug, Default)]
+struct Others {
+    members: Vec<(String, SocketAddr)>,
+    /// crmd hears none of them. They may have removed this node while it was away, so it can leave without their answer.
+    are_away: bool,
+}
+
+/// Returns the running members as crmd sees them, or all if none runs; without crmd, those that it knew last, or else those of the
 /// configuration file.
-async fn others(config: &Config) -> Vec<(String, SocketAddr)> {
+async fn others(config: &Config) -> Others {
     let own = &config.node.name;
-    let seen = |member: MemberView| {
-        let address: IpAddr = member.addresses.first()?.parse().ok()?;
-        let runs = member.state == "online" && !member.is_remote() && *member.node != **own;
-        runs.then(|| {
-            (
-                member.node.to_string(),
-                SocketAddr::new(address, member.ports.join),
-            )
-        })
-    };
     if let Ok(view) = call::state(config).await {
-        // The cluster has removed this node already, and those that were removed with it can record nothing.
+        // Those that were removed with this node can record nothing. A survivor that gives way is not removed on the side that goes on.
         if view.alone == Some(Alone::Disowned) {
-            return Vec::new();
+            let removed = rejoin::memory(config).unwrap_or_default().removed;
+            return Others {
+                members: Vec::new(),
+                are_away: !removed.is_empty(),
+            };
         }
-        return view.members.into_iter().filter_map(seen).collect();
+        let mut all = view.members;
+        all.retain(|member| !member.is_remote() && *member.node != **own);
+        let runs = |member: &MemberView| member.state == "online";
+        let are_away = !all.is_empty() && !all.iter().any(runs);
+        all.retain(|member| are_away || runs(member));
+        let known = |m: MemberView| {
+            let address: IpAddr = m.addresses.first()?.parse().ok()?;
+            Some((m.node.to_string(), SocketAddr::new(address, m.ports.join)))
+        };
+        let members = all.into_iter().filter_map(known).collect();
+        return Others { members, are_away };
     }
     let saved = List::saved(config).ok().filter(|l| !l.members.is_empty());
     let mut members = saved.unwrap_or_else(|| List::configured(config)).members;
@@ -197,50 +216,44 @@ async fn others(config: &Config) -> Vec<(String, SocketAddr)> {
     let known = |(node, m): (String, Member)| {
         Some((node, SocketAddr::new(*m.addresses.first()?, m.ports.join)))
     };
-    members.into_iter().filter_map(known).collect()
+    Others {
+        members: members.into_iter().filter_map(known).collect(),
+        are_away: false,
+    }
 }
 
-/// Retries, because the others may need a while to see that this node's daemons have exited.
+/// Returns whether the removal is recorded; without other members, there is no list to be removed from. Retries, because the others
+/// may need a while to see that this node's daemons have exited.
 async fn struck_off(
     config: &Config,
     identity: &Identity,
-    others: &[(String, SocketAddr)],
-) -> Result<(), Failure> {
+    others: &Others,
+) -> Result<bool, Failure> {
     let timing = &config.timing;
     let limit_ms = timing.fixed_timeout_ms() + timing.daemon_grace_ms + timing.join_timeout_ms;
     let until = Instant::now() + Duration::from_millis(limit_ms);
     loop {
-        let Err(reasons) = struck_off_once(config, identity, others).await else {
-            return Ok(());
-        };
+        let (mut reasons, mut is_reached) = (Vec::new(), false);
+        for (node, address) in &others.members {
+            let Err(error) = join::leave(*address, node, identity, timing).await else {
+                return Ok(true);
+            };
+            is_reached |= !matches!(error, JoinError::Connect(_));
+            reasons.push(format!("'{node}': {error}"));
+        }
+        if reasons.is_empty() || others.are_away && !is_reached {
+            return Ok(!others.are_away);
+        }
         if Instant::now() >= until {
             return Err(format!(
-                "this node has stopped but is still listed as a member ({reasons}); try again, or run \
+                "this node has stopped but is still listed as a member ({}); try again, or run \
                  `systole cluster leave --node {}` on another member; if the others have no quorum without this node, first run \
                  `systole cluster start` here",
+                reasons.join("; "),
                 config.node.name
             )
             .into());
         }
         sleep(AGAIN).await;
     }
-}
-
-/// Asks one member after the other; without other members there is no list to be removed from.
-async fn struck_off_once(
-    config: &Config,
-    identity: &Identity,
-    others: &[(String, SocketAddr)],
-) -> Result<(), String> {
-    let mut errors = Vec::new();
-    for (node, address) in others {
-        match join::leave(*address, node, identity, &config.timing).await {
-            Ok(()) => return Ok(()),
-            Err(error) => errors.push(format!("'{node}': {error}")),
-        }
-    }
-    if errors.is_empty() {
-        return Ok(());
-    }
-    Err(errors.join("; "))
 }
