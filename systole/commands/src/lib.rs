@@ -29,6 +29,7 @@ mod parts;
 mod pgsql;
 mod private_file;
 mod progress;
+mod quorum;
 mod removal;
 mod report;
 mod rolling;

@@ -128,7 +128,7 @@ impl Rolling {
                 "The check may be wrong: access control lists hide a part of the cluster from you.",
             );
         }
-        check(&plan, document, &view, report)?;
+        check(source, &plan, document, &view, report)?;
         if self.dry_run {
             report.line("Nothing was changed (--dry-run).");
             return Ok(false);
@@ -192,12 +192,22 @@ fn load(view: &View, node: &Node) -> usize {
     moves.count()
 }
 
-fn check(plan: &Plan, document: &Element, view: &View, report: &Report) -> Result<(), Failure> {
+fn check(
+    source: &mut Source,
+    plan: &Plan,
+    document: &Element,
+    view: &View,
+    report: &Report,
+) -> Result<(), Failure> {
+    let mut votes = plan.nodes.iter();
+    let vote = votes.find_map(|node| worker::need_of_vote(source, node).transpose());
+    let vote = vote.transpose()?;
     let mut ours = view.nodes.iter().filter(|n| plan.nodes.contains(&n.name));
     let standby = ours.find(|node| node.standby);
     let standby = standby.map(|node| format!("{} is in standby", node.name));
     if let Some(why) = worker::failure(view)
         .or_else(|| worker::unrest(view))
+        .or(vote)
         .or_else(|| worker::incomplete_copy(document, view).filter(|_| !plan.is_forced))
         .or(standby)
     {

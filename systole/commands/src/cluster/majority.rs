@@ -4,35 +4,21 @@ use super::{
     Failure,
     call::{self, call},
 };
+use crate::quorum;
 use crmd_core::{
-    electorate::{Absence, Electorate, Outcome, Rules},
+    electorate::{Absence, Rules},
     level::Level,
     request::{Request, Response},
     v2,
-    view::{MemberView, NodeView},
+    view::NodeView,
 };
 use std::time::Duration;
 use transport::config::Config;
 
-/// A member that has been silent for this long may have failed, although it does not count as lost yet.
-const SILENT_MS: u64 = 2_000;
-
 /// Says why the others have no quorum, if this node has a quorum and takes it along when it stops.
 pub(super) async fn ends_with_this_node(config: &Config) -> Option<String> {
     let view = call::state(config).await.ok().filter(|view| view.quorate)?;
-    let mut electorate = electorate(config, &view).await;
-    let ends = |m: &MemberView| {
-        let ends = m
-            .unheard
-            .iter()
-            .map(|other| [m.node.to_string(), other.clone()]);
-        ends.collect::<Vec<_>>()
-    };
-    electorate.cuts = view.members.iter().flat_map(ends).collect();
-    match electorate.without([&*view.node], Absence::Stop).outcome() {
-        Outcome::Parted => Some("the members that are left do not hear each other".to_owned()),
-        _ => electorate.shortfall_without(&view.node),
-    }
+    quorum::ends_without(&view, rules(config, &view).await, &view.node)
 }
 
 /// Gets the coordinator's consent to the removal of this node. A node without a quorum needs none, because the others may have
@@ -51,18 +37,15 @@ pub(super) async fn may_depart(config: &Config, limit: Duration) -> Result<(), F
         return Ok(());
     }
     // An older coordinator does not judge, and lets the node exit before it has voted.
-    let electorate = electorate(config, &view).await;
+    let electorate = quorum::electorate(&view, rules(config, &view).await);
     let obstacle = electorate.obstacle_to_removal(&view.node, Absence::Stop);
     obstacle.map_or(Ok(()), |text| Err(text.into()))
 }
 
-async fn electorate(config: &Config, view: &NodeView) -> Electorate {
+async fn rules(config: &Config, view: &NodeView) -> Rules {
     let limit = Duration::from_millis(config.timing.local_connect_timeout_ms);
-    let rules = match call(config, &Request::PrivateAttributes, limit).await {
+    match call(config, &Request::PrivateAttributes, limit).await {
         Ok(Response::PrivateAttributes(all)) => Rules::told_by(&view.node, &all),
         _ => Rules::default(),
-    };
-    let others = view.members.iter().filter(|m| *m.node != *view.node);
-    let silent = others.filter(|m| m.silent_ms >= SILENT_MS);
-    Electorate::of(view, rules).without(silent.map(|m| &*m.node), Absence::Failure)
+    }
 }

@@ -15,6 +15,7 @@ use crate::{
     forecast::{self, Forecast},
     order,
     parts::{self, PAUSE},
+    quorum,
 };
 use cib::Element;
 use client::unit;
@@ -22,6 +23,10 @@ use client::{
     Failure, exit,
     source::{Source, of_daemon},
     time,
+};
+use crmd_core::{
+    electorate::Rules,
+    request::{Request, Response},
 };
 use scheduler::view::{NodeKind, View};
 use std::{
@@ -209,6 +214,11 @@ fn see(source: &mut Source, document: &Element, plan: &Plan) -> Result<Sight, Fa
     };
     let is_between_nodes = matches!(plan.phase, Phase::Checking | Phase::Settling);
     let copy = incomplete_copy(document, &view).filter(|_| is_between_nodes && !plan.is_forced);
+    // A member may go away at any time, so this is asked up to the command, and again up to the reboot.
+    let vote = match plan.phase {
+        Phase::Checking | Phase::Emptying | Phase::Ran => need_of_vote(source, &own)?,
+        _ => None,
+    };
     let is_remote = member.is_some_and(|m| m.is_remote());
     let stays_down = (plan.reboots && plan.phase == Phase::Checking && !is_remote)
         .then(|| unit::stays_down_at_boot().then(|| stays_down(&own)))
@@ -222,7 +232,7 @@ fn see(source: &mut Source, document: &Element, plan: &Plan) -> Result<Sight, Fa
         },
         life: member.map_or(plan.life, |m| m.life),
         failure: failure(&view).or(stays_down),
-        obstacle: unrest(&view).or(copy).or(cost),
+        obstacle: unrest(&view).or(vote).or(copy).or(cost),
         is_idle: false,
         is_online: state.quorate && node.is_some_and(|n| n.online && !n.shutdown),
         is_standby: node.is_some_and(|n| n.standby),
@@ -410,6 +420,22 @@ pub(super) fn unrest(view: &View) -> Option<String> {
         false => format!("{} is not online", node.name),
     });
     state.or_else(unmanaged)
+}
+
+/// Why the quorum needs this node. A witness counts too, although the scheduler does not know it.
+pub(super) fn need_of_vote(source: &mut Source, node: &str) -> Result<Option<String>, Failure> {
+    let daemon = source.live()?;
+    let view = daemon.state().map_err(of_daemon)?;
+    let rules = match daemon.call(&Request::PrivateAttributes, None) {
+        Ok(Response::PrivateAttributes(all)) => Rules::told_by(&view.node, &all),
+        // The stricter quorum promises nothing that would not hold.
+        _ => {
+            let mut rules = Rules::default();
+            rules.has_plain_majority = true;
+            rules
+        }
+    };
+    Ok(quorum::needs(&view, rules, node))
 }
 
 /// A copy that has not caught up yet. Without the next node, its service would have one copy too few.
