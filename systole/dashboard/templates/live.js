@@ -4,6 +4,12 @@ const SILENCE_MS = 8000; // The server sends something every 3 s.
 let source;
 let heard = new Date();
 
+/** Lets the tab show a problem while the page is in the background. */
+function entitle() {
+  const problem = stale.textContent ? "Out of date" : glance.querySelector("h1.bad")?.textContent;
+  document.title = problem ? `${problem} · ${glance.dataset.title}` : glance.dataset.title;
+}
+
 function listen() {
   source?.close();
   source = new EventSource("/live");
@@ -11,12 +17,13 @@ function listen() {
     heard = new Date();
     stale.textContent = "";
     glance.classList.remove("stale");
-    if (!data) return;
+    if (!data) return entitle();
     const focused = glance.contains(document.activeElement) && document.activeElement.id;
     glance.innerHTML = data;
     if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
     const verdict = glance.querySelector("h1").textContent;
     if (said.textContent !== verdict) said.textContent = verdict;
+    entitle();
   };
 }
 
@@ -26,5 +33,6 @@ setInterval(() => {
   stale.textContent ||= `Out of date since ${heard.toLocaleTimeString()}: this node does not answer, or your session has ended. ` +
     "Reload, or open the page of another node.";
   glance.classList.add("stale");
+  entitle();
   listen();
 }, SILENCE_MS / 2);

@@ -230,7 +230,11 @@ type Answer = Result<Response, Response>;
 async fn overview(visit: Visit) -> Answer {
     let at = &visit.asked.at;
     let scene: Scene = visit.read(picture(at, "")).await?;
-    let frame = visit.frame(if at.is_empty() { "Now" } else { "Then" });
+    let mut title = if at.is_empty() { "Now" } else { "Then" }.to_owned();
+    if !scene.picture.problems.is_empty() {
+        title = format!("{} · {title}", scene.picture.verdict());
+    }
+    let frame = visit.frame(&title);
     Ok(page(&pages::Overview { frame, scene, at }))
 }
 

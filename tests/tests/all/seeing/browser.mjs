@@ -88,7 +88,7 @@ await shows("The failures are forgotten");
 await check("outcome");
 
 await click("Now");
-await click(`Take ${victim} away…`);
+await click(`Put ${victim} into standby…`);
 await shows("web (comes here)");
 await check("what-if");
 
@@ -99,12 +99,13 @@ await page.locator("h3", { hasText: new RegExp(`${victim} (offline|unclean)`) })
 const row = page.locator("tr", { hasText: /^web/ });
 await row.getByText(new RegExp(`Started on (?!${victim})`)).waitFor();
 assert(await page.evaluate(() => window.sameDocument), "the failover was seen without reloading");
+await page.waitForFunction(() => /^\d+ problems? · Now · /.test(document.title));
 await check("failover");
 
 const next = (await row.textContent()).match(/Started on (\w+)/)[1];
-await click(`Take ${next} away…`);
+await click(`Put ${next} into standby…`);
 await Promise.all([page.waitForEvent("load"), page.locator("#do").click()]);
-await shows(`Bring ${next} back…`);
+await shows(`End the standby of ${next}…`);
 await page.getByRole("button", { name: "Log out ann" }).click();
 await page.getByLabel("Password").waitFor();
 assert.deepEqual(errors, []);
