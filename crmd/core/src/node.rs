@@ -1107,7 +1107,7 @@ impl Node {
                 .coordinator
                 .as_ref()
                 .is_some_and(|c| c.is_idle(&self.local)),
-            alone: self.local.alone_state(),
+            alone: self.local.alone_view(),
             takeover: self.local.takeover_view(),
             is_last: self.local.facts.roster().is_last()
                 && !crate::document::has_unfencing(&self.local.facts.state.cib),

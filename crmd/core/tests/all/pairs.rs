@@ -86,6 +86,25 @@ fn who_is_not_preferred_lets_the_other_fire_first() {
 }
 
 #[test]
+fn a_node_that_waits_out_a_stall_says_when_it_will_fence() {
+    for preferred in ["a", "b"] {
+        let mut stage = b_serves();
+        prefer(&mut stage, preferred);
+        stage.lose_b();
+        stage.pass(Settings::default().failure_timeout_ms - 100);
+        let view = stage.node.view(stage.moment());
+        assert_eq!((view.quorate, &*view.members[1].state), (false, "online"));
+        let Some(Alone::FencesIn(ms)) = view.alone else {
+            panic!("{:?}", view.alone);
+        };
+        stage.pass(ms.saturating_sub(500));
+        assert_eq!(stage.fenced, Vec::<String>::new());
+        stage.pass(1_000);
+        assert_eq!(stage.fenced, ["b"]);
+    }
+}
+
+#[test]
 fn priority_fencing_delay_takes_the_place_of_the_usual_wait() {
     let mut stage = b_serves();
     stage.ask(option("priority-fencing-delay", "25s"));

@@ -633,6 +633,14 @@ impl Membership {
         (!known).then(|| Event::Lost(node.clone()))
     }
 
+    /// When a peer will count as lost, if it has missed heartbeats and is still waited for.
+    pub(crate) fn stall_ends_ms(&self, now_ms: u64, node: &str) -> Option<u64> {
+        let peer = self.peer(node)?;
+        let has_missed = peer.silent_since_ms + 3 * self.settings.heartbeat_interval_ms <= now_ms;
+        let is_waited_for = matches!(peer.reach, Reach::Up | Reach::DaemonDown { .. });
+        (has_missed && is_waited_for).then(|| self.silence_deadline(peer, 0))
+    }
+
     /// When a peer's silence becomes a loss. The slack is zero unless heartbeats have been late recently (safety.md, 3).
     fn silence_deadline(&self, peer: &Peer, first_contact_ms: u64) -> u64 {
         match peer.reach {

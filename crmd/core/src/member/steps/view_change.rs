@@ -86,6 +86,15 @@ impl Local {
         self.facts.for_hung_disk(self.facts.own_state()).voter
     }
 
+    /// The same as [`Self::alone_state`], but also while a pair waits out a stall. Nothing is decided by it.
+    pub(crate) fn alone_view(&self) -> Option<Alone> {
+        self.alone_state().or_else(|| {
+            let half = self.facts.half().filter(|_| !self.facts.has_lease())?;
+            let race = self.facts.race(half, &self.power);
+            self.view_change.takeover.prospect_in_stall(&race)
+        })
+    }
+
     /// What will happen to this node if it has no quorum and hears no other voter, or only its half.
     pub(crate) fn alone_state(&self) -> Option<Alone> {
         let (facts, roster, quorum) = (&self.facts, self.facts.roster(), self.facts.quorum());

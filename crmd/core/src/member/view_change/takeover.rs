@@ -274,6 +274,16 @@ impl Takeover {
         }
     }
 
+    /// What will happen to one node of a pair if the other stays silent, for people. `None` if it will not fence.
+    pub(crate) fn prospect_in_stall(&self, race: &Race<'_>) -> Option<Alone> {
+        let (ms, rival) = (race.roster.ms(), race.half.rivals.first()?);
+        let lost_ms = race.roster.membership.stall_ends_ms(ms, rival)?;
+        let begins_ms = lost_ms.max(race.fencing_of_halves_returns_ms());
+        let due_ms = begins_ms + race.turn_ms() + self.unplugged_ms(race);
+        let will_fence = race.half.with.is_empty() && race.policy.may_fence_alone;
+        will_fence.then(|| Alone::FencesIn(due_ms.saturating_sub(ms)))
+    }
+
     /// Whether another voter of this half keeps it from fencing, with no end in sight.
     fn is_held_back(&self, race: &Race<'_>) -> bool {
         let ms = race.roster.ms();
