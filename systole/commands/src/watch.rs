@@ -159,10 +159,11 @@ impl Eyes {
         let live = source.live()?.state().map_err(source::of_daemon)?;
         let document = source.document()?;
         let mut steady = live.clone();
-        steady
-            .members
-            .iter_mut()
-            .for_each(|member| member.silent_ms = 0);
+        for member in &mut steady.members {
+            // The picture counts the seconds of a stall.
+            let silent_s = member.silent_ms / 1_000;
+            member.silent_ms = if member.is_here() { silent_s } else { 0 };
+        }
         let is_same = self
             .seen
             .as_ref()

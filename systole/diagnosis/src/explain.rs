@@ -471,7 +471,7 @@ fn half_of_two(live: &NodeView) -> Option<String> {
     quorum::is_half(live).then(|| {
         format!(
             "NO QUORUM: {} has lost the other one of two nodes. It keeps its resources running and starts nothing new until the \
-             other node is confirmed down; see: systole status",
+             other node is back or confirmed down; see: systole status",
             live.node
         )
     })

@@ -20,6 +20,7 @@ mod limited;
 mod loss;
 mod lost_voters;
 mod network;
+mod pair;
 pub mod pauses;
 pub mod pending;
 mod problems;
@@ -29,6 +30,7 @@ mod rooms;
 mod routes;
 mod services;
 mod split_address;
+mod staleness;
 mod votes;
 pub mod watchdogs;
 
@@ -65,6 +67,7 @@ pub use loss::proves_too_little;
 pub use lost_voters::{has_plain_majority, rules as quorum_rules};
 pub use network::is_cut;
 use network::{Cut, DownLink, Link};
+pub(crate) use pair::Pair;
 pub(crate) use problems::can_fence;
 pub use problems::{Problem, of_drill, problem, starts_nothing};
 use recorded::Recorded;
@@ -74,6 +77,7 @@ use scheduler::{
 };
 use serde::Serialize;
 use services::Services;
+pub use staleness::may_lack_changes;
 use std::{
     borrow::Cow,
     collections::BTreeMap,
@@ -225,10 +229,16 @@ fn freed_in_s(live: &NodeView) -> BTreeMap<String, u64> {
     waits.collect()
 }
 
+/// Whether this node has no quorum and hears no other. One of a pair knows that sooner, because a silence costs it the quorum.
+fn hears_nobody(live: &NodeView, links: &[Link]) -> bool {
+    let is_stalled = Pair::of(live, None).is_some_and(Pair::waits_out_stall);
+    network::hears_nobody(live, links) || is_stalled && network::others(live).count() == 1
+}
+
 /// Marks nodes offline that have just gone: the document still shows them online for a moment. If this node hears no other,
 /// all others are offline to it.
 fn mark_offline(view: &mut View, live: &NodeView, links: &[Link]) {
-    let hears_nobody = network::hears_nobody(live, links);
+    let hears_nobody = hears_nobody(live, links);
     for node in view.nodes.iter_mut().filter(|n| n.online) {
         let member = live.members.iter().find(|m| *m.node == *node.name);
         let state = member.map_or("", |m| m.state.as_str());
@@ -304,6 +314,8 @@ struct Asked {
     /// The starts that have failed according to the flight recorder.
     failed_starts: Vec<FailedStart>,
     waits: waiting::Waits,
+    /// The nodes that the cluster has rebooted a moment ago.
+    rebooting: Vec<String>,
     /// This node's addresses and ports according to `systole.toml`.
     in_file: Vec<IpAddr>,
     ports_in_file: Option<transport::config::Ports>,
@@ -399,6 +411,9 @@ struct Cluster {
     /// The remote nodes that have never joined.
     #[serde(skip)]
     unseen: Vec<String>,
+    /// The nodes that the cluster has rebooted a moment ago.
+    #[serde(skip)]
+    rebooting: Vec<String>,
     /// The line that names the remote and guest nodes.
     #[serde(skip)]
     remotes: Option<String>,
@@ -419,7 +434,7 @@ impl Cluster {
             node: live.map(|l| l.node.clone()),
             version: live.map(|l| l.version.clone()),
             quorum: live.map_or(view.summary.quorate, |l| l.quorate),
-            hears_nobody: live.is_some_and(|l| network::hears_nobody(l, links)),
+            hears_nobody: live.is_some_and(|l| hears_nobody(l, links)),
             is_rejected: live.is_some_and(|l| {
                 l.concerns
                     .iter()
@@ -447,6 +462,7 @@ impl Cluster {
             freed_in_s: live.map_or_else(BTreeMap::new, freed_in_s),
             may_have_started: live.map_or_else(BTreeMap::new, may_have_started),
             is_rolling: false,
+            rebooting: Vec::new(),
             unseen: live
                 .filter(|l| !limited::is_remote(l))
                 .map_or_else(Vec::new, |l| remotes::unseen(view, l)),
@@ -576,6 +592,7 @@ impl Answer {
             waits: waiting::Waits::ask(&mut source, Some(&live).filter(|_| !is_limited)),
             in_file,
             ports_in_file: Some(ports),
+            rebooting: devices::rebooting(&mut source, &live, now_s),
             live: Some(live),
             fencing: Some(fencing),
         };
@@ -609,6 +626,7 @@ impl Answer {
             waits,
             in_file,
             ports_in_file,
+            mut rebooting,
         } = asked;
         let mut fencing = fencing.unwrap_or_else(|| Fencing::of(view));
         fencing.waived = crate::waiver::holds(cib, view);
@@ -617,8 +635,11 @@ impl Answer {
         let keeps_votes = rules
             .zip(live)
             .is_some_and(|(rules, live)| rules.keeps_votes(live));
+        // A node that could not be switched on again does not boot.
+        rebooting.retain(|_| fencing.left_off.is_empty());
         let cluster = Cluster {
             keeps_votes,
+            rebooting,
             is_rolling: rolling.is_some(),
             is_limited,
             ..Cluster::of(view, live, &links)
@@ -646,7 +667,9 @@ impl Answer {
         let own = cluster.node.as_deref().unwrap_or_default();
         let services = Services::of(cib, view, &revisions, &cluster, &waits, now_s);
         // Worst first: problems of the whole cluster, then what is down, then what is only a restriction.
-        let mut problems = problems::whole(cib, view, &cluster);
+        let partner = live.and_then(|live| Pair::of(live, rules));
+        let of_pair = partner.and_then(|pair| pair.problem(view, &fencing));
+        let mut problems = problems::whole(cib, view, &cluster, of_pair);
         problems.extend(live.and_then(|live| network::edited(live, &in_file, ports_in_file?)));
         let concerns = live.iter().flat_map(|live| &live.concerns);
         let (hidden, apparent): (Vec<_>, Vec<_>) = concerns.partition(|c| c.is_hidden);
@@ -782,6 +805,9 @@ impl Answer {
         } else {
             let advice = problems.iter_mut().chain(&mut notes);
             advice_cost::on_a_copy(advice, cib, view, cluster.quorum, limit);
+        }
+        if !cluster.is_rejected && !partner.is_some_and(Pair::is_deciding) {
+            notes.splice(..0, live.and_then(may_lack_changes));
         }
         Self {
             nodes: cluster.node_states(view),

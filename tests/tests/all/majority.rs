@@ -108,3 +108,45 @@ fn the_rollback_of_the_last_node_of_a_pair_undoes_no_change() {
     let history = cluster.run("stonith_admin --history alpha");
     assert!(!history.contains("reboot of alpha"), "{history}");
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn nothing_is_promised_while_members_are_away() {
+    let Some(program) = executable("members that are away") else {
+        return;
+    };
+    let cluster = Cluster::with(&program, &["--nodes", "2", "--witness"], WEB, "");
+    let ask = |node, command| cluster.lab.sh(node, command);
+    let (rolling, backup) = (
+        "systole node rolling --reboot --dry-run",
+        "systole config backup /run/node/backup.xml",
+    );
+    let doubt = "may lack the last acknowledged change";
+    ask("alpha", rolling).ends(0, &["Nothing was changed"]);
+    assert!(!cluster.on("alpha", backup).contains(doubt));
+
+    // The witness goes away in the middle of a rolling maintenance, so the second node must wait.
+    let work = "touch /run/lab/begun-$(uname -n); until [ -e /run/lab/go-on ]; do sleep 0.1; done";
+    let begin =
+        format!("setsid systole node rolling -y --run '{work}' beta alpha >/dev/null 2>&1 &");
+    cluster.on("alpha", &begin);
+    let shared = cluster.lab.dir().join("shared");
+    eventually("beta works", || shared.join("begun-beta").exists());
+    shut_down(&cluster, "guest1");
+    std::fs::write(shared.join("go-on"), "").unwrap();
+    let step = "timeout 1 systole node rolling";
+    says(&cluster, "alpha", step, "alpha (2 of 2): waiting until");
+    std::thread::sleep(std::time::Duration::from_secs(3));
+    ask("alpha", "systole node rolling --cancel").ends(0, &["waiting until it can be spared"]);
+    ask("alpha", rolling).ends(113, &["lose its quorum", "the witness guest1 is away"]);
+
+    for node in ["alpha", "beta"] {
+        cluster.lab.must("off", &[node, "--keep"]);
+    }
+    cluster.lab.must("on", &["alpha"]);
+    says(&cluster, "alpha", "systole status", doubt);
+    ask("alpha", backup).ends(0, &[doubt]);
+    let left = ask("alpha", "systole cluster leave");
+    left.ends(0, &["NO other member", "leave --node alpha"]);
+    assert!(!left.text.contains("no longer a member"), "{}", left.text);
+}

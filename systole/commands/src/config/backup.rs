@@ -117,28 +117,35 @@ impl Save {
 }
 
 /// The document without its status: that of the running cluster, or else the copy on this node.
-fn document(config: &Config, report: &Report) -> Result<Element, Failure> {
-    let mut document = match Source::from_environment().and_then(whole_document) {
+fn document(config: &Config, report: &mut Report) -> Result<Element, Failure> {
+    let (mut document, doubt) = match Source::from_environment().and_then(whole_document) {
         Err(failure) if failure.code == exit::DISCONNECTED => {
-            report.line("The cluster does not run here: using this node's last copy, which may be outdated.");
-            crate::last_copy::read(&config.paths)?
+            let doubt = "The cluster does not run here: using this node's last copy, which may be outdated.";
+            let copy = crate::last_copy::read(&config.paths)?;
+            (copy, Some(doubt.to_owned()))
         }
         read => read?,
     };
+    report.set("may_be_outdated", json!(doubt.is_some()));
+    doubt.iter().for_each(|doubt| report.line(doubt));
     document.retain_children(|part| part.name() != "status");
     Ok(document)
 }
 
-fn whole_document(mut source: Source) -> Result<Element, Failure> {
+/// Returns the document, and a warning if it may lack a change.
+fn whole_document(mut source: Source) -> Result<(Element, Option<String>), Failure> {
+    let mut doubt = None;
     if let Ok(daemon) = source.live() {
         client::daemon::require_full_member(daemon.config()).map_err(of_daemon)?;
+        let lack = diagnosis::status::may_lack_changes(&daemon.state().map_err(of_daemon)?);
+        doubt = lack.map(|it| format!("{} Make another backup then.", it.what));
     }
     let document = source.document()?;
     if source.is_partial() {
         let text = "access control lists hide a part of the cluster from you, so the backup would be incomplete: make it as root";
         return Err(Failure::new(exit::INSUFFICIENT_PRIVILEGE, text));
     }
-    Ok(document)
+    Ok((document, doubt))
 }
 
 /// Covers the elements in a backup and their attributes, however the file is indented or encoded. It must never change.

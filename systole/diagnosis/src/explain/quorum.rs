@@ -1,7 +1,7 @@
 //! Checks whether the nodes that are assumed to fail leave a majority.
 
 use crate::{
-    status::{Minority, votes_now},
+    status::{Minority, Pair, votes_now},
     what_if::{Edit, status::NodeChange},
 };
 use cib::{Element, options::cluster};
@@ -88,9 +88,10 @@ impl QuorumEffect {
     }
 }
 
-/// Returns whether a node has lost the other one of two.
+/// Returns whether a node has lost the other one of two, or waits for it to speak again.
 pub(super) fn is_half(live: &NodeView) -> bool {
     matches!(live.alone, Some(Alone::FencesIn(_) | Alone::ForPerson))
+        || Pair::of(live, None).is_some_and(Pair::waits_out_stall)
 }
 
 /// Returns the option that a running cluster acts by although the document does not set it.

@@ -2,9 +2,9 @@
 
 use super::{Problem, fencing::Fencing, problem};
 use crate::private_attributes;
-use cib::{Element, marks::UNFENCEABLE};
+use cib::{Element, fencing::Action, marks::UNFENCEABLE};
 use client::{nodes, source::Source};
-use crmd_core::{ids::NodeName, v2, view::NodeView};
+use crmd_core::{confirmation::Confirmation, ids::NodeName, v2, view::NodeView};
 use proto::fencing::{
     CheckRequest, DevicesRequest, Lookout, MonitorRequest, fencing_client::FencingClient,
 };
@@ -20,6 +20,8 @@ use transport::config::Config;
 
 /// A management board takes some seconds to accept a login.
 const LIMIT: Duration = Duration::from_secs(8);
+/// A server may take this many seconds to boot.
+const BOOT_S: i64 = 600;
 /// Extra time for the daemon to report that a device timed out.
 const MARGIN: Duration = Duration::from_secs(1);
 
@@ -117,6 +119,27 @@ pub(super) fn left_off(source: &mut Source, live: &NodeView) -> Vec<Problem> {
         )
     });
     problems.collect()
+}
+
+/// The nodes that a device has rebooted so recently that they may still be booting.
+pub(super) fn rebooting(source: &mut Source, live: &NodeView, now_s: i64) -> Vec<String> {
+    let off = Vec::from_iter(live.members.iter().filter(|m| m.state == "off"));
+    let daemon = source.live().ok().filter(|_| !off.is_empty());
+    let (request, limit) = (v2::Request::fence_history(None), private_attributes::LIMIT);
+    let answer = daemon.and_then(|daemon| daemon.request(&request, Some(limit)).ok());
+    let Some(v2::Response::FenceHistory(records)) = answer else {
+        return Vec::new();
+    };
+    let is_reboot = |record: &v2::FenceRecord| {
+        let by_device = [Confirmation::VerifiedOff, Confirmation::ReportedByAgent];
+        Action::of(&record.action) == Action::Reboot
+            && record.proven.is_some_and(|how| by_device.contains(&how))
+            && now_s - record.at_s < BOOT_S
+    };
+    // The newest record comes first.
+    let last = |node: &NodeName| records.iter().find(|record| record.target == *node);
+    let rebooted = off.iter().filter(|m| last(&m.node).is_some_and(is_reboot));
+    rebooted.map(|m| m.node.to_string()).collect()
 }
 
 /// Checks those of these devices that this node may use. Returns their answers, and the devices that have given none by `until`.

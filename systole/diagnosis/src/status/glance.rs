@@ -82,6 +82,7 @@ impl Watcher {
             down_links: network::reported_down_links(source),
             rules: super::lost_voters::rules(source),
             waits: Waits::ask(source, Some(&live)),
+            rebooting: super::devices::rebooting(source, &live, now_s),
             ..Asked::of_view(live)
         };
         of(document, asked, now_s)

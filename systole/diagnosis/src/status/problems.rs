@@ -84,10 +84,16 @@ fn stopped_by_options(view: &View) -> impl Iterator<Item = Problem> {
     })
 }
 
-/// Problems of the cluster as a whole.
-pub(super) fn whole(cib: &Element, view: &View, cluster: &Cluster) -> Vec<Problem> {
+/// Problems of the cluster as a whole. `of_pair` takes the place of the general words for a missing quorum.
+pub(super) fn whole(
+    cib: &Element,
+    view: &View,
+    cluster: &Cluster,
+    of_pair: Option<Problem>,
+) -> Vec<Problem> {
     let mut found = Vec::new();
-    found.extend(quorum(view, cluster).filter(|_| !cluster.is_absence_explained));
+    let quorum = of_pair.or_else(|| quorum(view, cluster));
+    found.extend(quorum.filter(|_| !cluster.is_absence_explained));
     found.extend(witnesses(cluster));
     let options = &view.summary.options;
     if options.maintenance {
@@ -255,14 +261,17 @@ fn witnesses(cluster: &Cluster) -> Option<Problem> {
         .iter()
         .find(|w| w.state == "unreachable")?;
     let name = &away.name;
+    let check = format!("check {name} and the network to it");
+    if !cluster.quorum {
+        let what = format!("Witness {name} is unreachable, and its vote is missing for a quorum.");
+        return Some(problem(what, check));
+    }
     Some(problem(
         format!(
             "Witness {name} is unreachable. That stops nothing, but the other nodes no longer have its vote to help them \
              when one is lost."
         ),
-        format!(
-            "check {name} and the network to it; to remove it for good: systole cluster leave --node {name}"
-        ),
+        format!("{check}; to remove it for good: systole cluster leave --node {name}"),
     ))
 }
 
@@ -666,6 +675,11 @@ fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option
         n if !n.online && cluster.stopped.contains(name) => problem(
             format!("Node {name} was shut down cleanly: it runs nothing."),
             "to use it again, on that node: systole cluster start",
+        ),
+        n if !n.online && n.kind != NodeKind::Guest && cluster.rebooting.contains(name) => problem(
+            format!("Node {name} is offline: the cluster has rebooted it, and it is not back yet."),
+            "wait for its boot; if that takes too long, look at its console, and see that systole runs there (systole \
+             cluster start)",
         ),
         n if !n.online && n.kind == NodeKind::Guest => problem(
             format!("The guest node {name} is offline."),

@@ -177,7 +177,11 @@ fn who_hears_nobody_knows_nothing_of_others() {
         1. alpha hears no other node: it does not know what runs elsewhere, and follows no-quorum-policy=stop.
            -> check the cables, switch and firewall of alpha, and ask another node: systole status; start nothing here by hand, it may be running there
         2. Link 0 is down from alpha to beta (192.0.2.1), gamma (192.0.2.1): nothing answers there.
-           -> check its cables, switch and firewall; there is no other link between them"#]].assert_eq(&shown_without_quorum(&text, [90_000, 90_000]));
+           -> check its cables, switch and firewall; there is no other link between them
+
+        Good to know:
+        1. Until alpha has a quorum and a coordinator, its queries and backups may lack the last acknowledged change, as after a power cut.
+           -> repeat them then, before you rely on them"#]].assert_eq(&shown_without_quorum(&text, [90_000, 90_000]));
 }
 
 #[test]
@@ -246,7 +250,11 @@ fn who_ran_last_is_missed() {
         1. Most nodes are online, but there is no quorum: beta ran last and may be the only one with the newest configuration. Nothing starts without it.
            -> start beta first (on that node: systole cluster start); if it is gone for good: docs/missing-node.md, "A node is gone for good"
         2. Link 0 is down from alpha to beta (192.0.2.1): nothing answers there.
-           -> check its cables, switch and firewall; there is no other link between them"#]].assert_eq(&shown_without_quorum(&text, [90_000, 100]));
+           -> check its cables, switch and firewall; there is no other link between them
+
+        Good to know:
+        1. Until alpha has a quorum and a coordinator, its queries and backups may lack the last acknowledged change, as after a power cut.
+           -> repeat them then, before you rely on them"#]].assert_eq(&shown_without_quorum(&text, [90_000, 100]));
 }
 
 #[test]
@@ -1064,4 +1072,5 @@ fn commits_that_wait_for_a_lost_standby_are_a_problem() {
     );
 }
 
+mod first_seconds;
 mod one_finding;
