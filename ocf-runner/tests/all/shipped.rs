@@ -99,7 +99,9 @@ esac
     b.write_agent("old", "#!/bin/sh\nexit 3\n");
     assert_eq!(run("start").await, 1);
     fs::remove_file(&script).unwrap();
+    assert_eq!(run("stop").await, 5, "it may have left something running");
     assert_eq!(run("monitor").await, 5);
+    assert_eq!([run("start").await, run("stop").await], [5, 0]);
 }
 
 #[tokio::test]

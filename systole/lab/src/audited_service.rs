@@ -10,7 +10,7 @@ use crate::{
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
     fs::{FlockOperation, flock},
-    process::{Pid, PidfdFlags, Signal, pidfd_open, test_kill_process},
+    process::{Pid, PidfdFlags, Signal, pidfd_open},
 };
 use std::{
     fs::{self, File, OpenOptions},
@@ -56,11 +56,29 @@ impl Hold {
             .during(|| format!("write {}", log.display()))
     }
 
-    /// Returns the process id of the holder if it is running.
+    /// Returns the process id of the holder if it is running. Another process may have got the id in the file.
     fn running(&self) -> Option<Pid> {
         let text = fs::read_to_string(&self.pid_file).ok()?;
         let pid = Pid::from_raw(text.trim().parse().ok()?)?;
-        test_kill_process(pid).ok().map(|()| pid)
+        self.is_holder(pid).then_some(pid)
+    }
+
+    /// Finds a holder whose pid file is lost. The host also sees the holders on a lab's nodes, where the same path is another file.
+    fn forgotten(&self) -> Option<Pid> {
+        let mounts = |pid: &str| fs::read_link(format!("/proc/{pid}/ns/mnt")).ok();
+        let mut entries = fs::read_dir("/proc").ok()?.flatten();
+        entries.find_map(|entry| {
+            let name = entry.file_name().into_string().ok()?;
+            let pid = Pid::from_raw(name.parse().ok()?)?;
+            (self.is_holder(pid) && mounts(&name)? == mounts("self")?).then_some(pid)
+        })
+    }
+
+    fn is_holder(&self, pid: Pid) -> bool {
+        let line = fs::read(format!("/proc/{}/cmdline", pid.as_raw_nonzero())).unwrap_or_default();
+        let words = Vec::from_iter(line.split(|byte| *byte == 0));
+        let file = self.pid_file.as_os_str().as_encoded_bytes();
+        matches!(words[..], [_, b"lab", b"hold", b"run", .., last, b""] if last == file)
     }
 
     /// The agent's start action. When it returns, the holder is running.
@@ -147,7 +165,7 @@ impl Hold {
 
     /// The agent's stop action. When it returns, the holder has ended.
     pub(crate) fn stop(&self) -> Result<(), LabError> {
-        if let Some(pid) = self.running() {
+        if let Some(pid) = self.running().or_else(|| self.forgotten()) {
             let what = || format!("end the holder of {}", self.resource);
             let handle = match pidfd_open(pid, PidfdFlags::empty()) {
                 Err(rustix::io::Errno::SRCH) => return Ok(()),
