@@ -10,20 +10,24 @@ mod freezer;
 mod interruptions;
 mod lifecycle;
 mod parameters;
+mod programs;
 mod roles;
 mod snapshot;
 mod state_files;
+mod stranger;
 mod times;
 
 use crate::{Action, OcfCode, Outcome, Runner, Status, effective_code, metadata::Metadata};
 use nix::sys::signal::Signal;
-use snapshot::Snapshot;
+use snapshot::{CommandLine, Snapshot};
 use state_files::StateFiles;
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 use tokio::time::sleep;
 
 /// The time a killed process needs to disappear.
 const DYING: Duration = Duration::from_millis(300);
+/// Background jobs of a start have ended after this time: IPaddr announces its address for five seconds.
+const SENT_OFF: Duration = Duration::from_secs(6);
 /// How often leftover processes are killed before the test goes on. They may start others meanwhile.
 const KILL_ROUNDS: usize = 10;
 
@@ -98,6 +102,7 @@ pub async fn run(
         tell,
         findings: Vec::new(),
         longest_ms: BTreeMap::new(),
+        usual: Vec::new(),
     };
     trial.description();
     if trial.is_free().await {
@@ -105,7 +110,9 @@ pub async fn run(
         if trial.lifecycle().await {
             trial.environment().await;
             trial.interruptions().await;
+            trial.stranger().await;
             trial.parameters().await;
+            trial.programs().await;
             trial.roles().await;
             trial.times();
         } else {
@@ -127,6 +134,8 @@ struct Trial<'t> {
     state_files: StateFiles,
     /// The longest duration of each operation so far.
     longest_ms: BTreeMap<String, u64>,
+    /// The processes that an ordinary start leaves running.
+    usual: Vec<CommandLine>,
 }
 
 impl Trial<'_> {
@@ -217,6 +226,22 @@ impl Trial<'_> {
         self.add(check, Verdict::Warning, harm, seen);
     }
 
+    /// Fails the check if anything was seen.
+    fn wrong(&mut self, check: &str, harm: &'static str, seen: Vec<String>) {
+        match seen.is_empty() {
+            true => self.passed(check),
+            false => self.failed(check, harm, seen.join("; ")),
+        }
+    }
+
+    /// Warns if anything was seen.
+    fn doubtful(&mut self, check: &str, harm: &'static str, seen: Vec<String>) {
+        match seen.is_empty() {
+            true => self.passed(check),
+            false => self.warn(check, harm, seen.join("; ")),
+        }
+    }
+
     fn skipped(&mut self, check: &str, why: &str) {
         self.add(check, Verdict::Skipped, "", why.to_owned());
     }
@@ -272,6 +297,10 @@ impl Trial<'_> {
         }
         self.end_processes(before).await;
     }
+}
+
+fn is_success(outcome: &Outcome) -> bool {
+    outcome.status == Status::Done && effective_code(outcome.rc) == 0
 }
 
 /// Describes the result of an operation.

@@ -26,9 +26,9 @@ impl Trial<'_> {
             "configuration tools (crmsh, pcs) refuse to configure it",
             missing_actions(m),
         );
-        self.wrong(
+        self.doubtful(
             "the name in its metadata is that of its file",
-            "configuration tools show or configure a different agent",
+            "clusters go by the name of the file, but configuration tools may show the other one",
             if m.name == subject.kind {
                 Vec::new()
             } else {
@@ -53,20 +53,6 @@ impl Trial<'_> {
             "users configure it wrongly",
             descriptions(m),
         );
-    }
-
-    fn wrong(&mut self, check: &str, harm: &'static str, seen: Vec<String>) {
-        match seen.is_empty() {
-            true => self.passed(check),
-            false => self.failed(check, harm, seen.join("; ")),
-        }
-    }
-
-    fn doubtful(&mut self, check: &str, harm: &'static str, seen: Vec<String>) {
-        match seen.is_empty() {
-            true => self.passed(check),
-            false => self.warn(check, harm, seen.join("; ")),
-        }
     }
 }
 

@@ -1,24 +1,26 @@
 //! Checks how an agent copes with interrupted operations, crashed and frozen services, and deleted state files.
 
 use super::{
-    DYING, Snapshot, Trial, answer,
+    DYING, SENT_OFF, Snapshot, Trial, answer,
     freezer::Freezer,
-    snapshot::{Process, signal},
+    is_success,
+    snapshot::{CommandLine, Process, listens, signal},
 };
 use crate::{Outcome, Status, effective_code};
 use nix::sys::signal::Signal;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-/// Background jobs of a start have ended after this time: IPaddr announces its address for five seconds.
-const SENT_OFF: Duration = Duration::from_secs(6);
 /// The time that processes get to notice the end of their parent.
 const NOTICING: Duration = Duration::from_secs(2);
+/// For this long, monitors may take a server that does not answer for one that is busy.
+const FORBEARANCE: Duration = Duration::from_secs(15);
 /// The shortest timeout for an interrupted operation, in milliseconds.
 const SHORTEST_MS: u64 = 10;
 
 const FORGOTTEN: &str = "without its state and pid files, a stop still stops it, or fails";
 const FROZEN: &str = "a stop ends a frozen service";
+const NOTICED: &str = "a monitor notices that the server is frozen";
 const RUNS_TWICE: &str = "the cluster starts it on another node while it still runs here: data is written from two nodes";
 
 impl Trial<'_> {
@@ -29,7 +31,9 @@ impl Trial<'_> {
             self.orphaned().await;
         }
         self.forgotten().await;
-        self.frozen().await;
+        if self.frozen().await {
+            self.unanswering().await;
+        }
     }
 
     /// An operation is killed halfway by its timeout.
@@ -148,15 +152,50 @@ impl Trial<'_> {
     }
 
     /// The service hangs, which is the usual reason for a stop. It answers no request, and only SIGKILL ends it.
-    async fn frozen(&mut self) {
-        let before = self.snapshot();
+    /// Returns whether the service has a port on which a monitor could ask it.
+    async fn frozen(&mut self) -> bool {
+        let (before, mut has_port) = (self.snapshot(), false);
         if let Some(processes) = self.start_for(FROZEN, &before).await {
+            has_port = processes.iter().any(listens);
             match Freezer::freeze(&processes) {
                 Ok(freezer) => self.stop_frozen(&freezer, &before).await,
                 Err(error) => self.skipped(FROZEN, &format!("cannot run /bin/sh: {error}")),
             }
         }
         self.clear(&before).await;
+        has_port
+    }
+
+    /// The server hangs while the cluster monitors it. A monitor may kill it, so this has a start of its own.
+    async fn unanswering(&mut self) {
+        let before = self.snapshot();
+        if let Some(processes) = self.start_for(NOTICED, &before).await {
+            match Freezer::freeze(&processes) {
+                Ok(_freezer) => self.monitor_frozen().await,
+                Err(error) => self.skipped(NOTICED, &format!("cannot run /bin/sh: {error}")),
+            }
+        }
+        self.clear(&before).await;
+    }
+
+    async fn monitor_frozen(&mut self) {
+        let began = Instant::now();
+        loop {
+            let is_last = began.elapsed() >= FORBEARANCE;
+            let found = self.run(&self.action("monitor")).await;
+            if found.status != Status::Done || !matches!(found.rc, 0 | 8) {
+                return self.passed(NOTICED);
+            }
+            if is_last {
+                let (waited_s, seen) = (FORBEARANCE.as_secs(), answer("monitor", &found));
+                return self.warn(
+                    NOTICED,
+                    "a server that hangs is shown as running, and nothing recovers it unless the service has a check",
+                    format!("after {waited_s} s, {seen}"),
+                );
+            }
+            sleep(NOTICING).await;
+        }
     }
 
     async fn stop_frozen(&mut self, freezer: &Freezer, before: &Snapshot) {
@@ -175,13 +214,18 @@ impl Trial<'_> {
     }
 
     /// Starts the resource, and returns its permanent processes, the oldest first. If there are none, the check is skipped.
-    async fn start_for(&mut self, check: &str, before: &Snapshot) -> Option<Vec<Process>> {
+    pub(super) async fn start_for(
+        &mut self,
+        check: &str,
+        before: &Snapshot,
+    ) -> Option<Vec<Process>> {
         let start = self.call("start").await;
         if !is_success(&start) {
             self.skipped(check, &answer("start", &start));
             return None;
         }
         let mut processes = self.lasting(before).await;
+        self.usual = CommandLine::of_all(&processes);
         // Some agents run their server only once there is a primary.
         if processes.is_empty() && self.has("promote") {
             for name in ["monitor", "notify pre-promote", "promote"] {
@@ -217,8 +261,4 @@ impl Trial<'_> {
         let seen = format!("{situation}, the stop succeeds but leaves {left}");
         self.failed(check, RUNS_TWICE, seen);
     }
-}
-
-fn is_success(outcome: &Outcome) -> bool {
-    outcome.status == Status::Done && effective_code(outcome.rc) == 0
 }

@@ -1,6 +1,9 @@
 //! Checks the normal life cycle: probe, start, monitor, stop.
 
-use super::{Trial, snapshot};
+use super::{
+    SENT_OFF, Snapshot, Trial,
+    snapshot::{self, Process},
+};
 use crate::effective_code;
 use futures::future::join_all;
 use std::time::Duration;
@@ -29,7 +32,7 @@ impl Trial<'_> {
             self.clear(&before).await;
             return false;
         }
-        self.running().await;
+        self.running(&before).await;
         let own = self.snapshot().new_processes(&before);
         let mut others = self.state_files.servers();
         others.retain(|server| !own.contains(server));
@@ -71,7 +74,7 @@ impl Trial<'_> {
             .await;
     }
 
-    async fn running(&mut self) {
+    async fn running(&mut self, before: &Snapshot) {
         self.expect(
             "it is running as soon as 'start' has returned",
             "resources ordered after it start too early, and the first monitor reports a failure, so that it is restarted",
@@ -86,6 +89,7 @@ impl Trial<'_> {
             &[0],
         )
         .await;
+        let first = self.snapshot().new_processes(before);
         self.expect(
             "a start succeeds if it is already running",
             "a repeated start, for example after a lost result, counts as a failure, and the resource moves",
@@ -110,6 +114,22 @@ impl Trial<'_> {
             &[0],
         )
         .await;
+        self.one_server(&first, before).await;
+    }
+
+    /// `first` are the processes of the first start.
+    async fn one_server(&mut self, first: &[Process], before: &Snapshot) {
+        if first.is_empty() {
+            return;
+        }
+        if !self.snapshot().doubles(first, before).is_empty() {
+            sleep(SENT_OFF).await;
+        }
+        self.wrong(
+            "a second start runs no second server",
+            "after a repeated start, two servers work on the same data, and a stop may end only one of them",
+            self.snapshot().doubles(first, before),
+        );
     }
 
     async fn stopping(&mut self) -> bool {

@@ -1,13 +1,13 @@
 //! Checks how an agent reacts to missing or wrong parameters, and to missing files.
 
-use super::{Trial, answer};
-use crate::{Action, Status, metadata::Parameter};
-use std::path::Path;
+use super::{Snapshot, Trial, answer, is_success, snapshot::CommandLine};
+use crate::{Action, Agent, Status, metadata::Parameter};
+use std::{fs, path::Path};
 
 /// A value that is not a valid number, choice or time.
 const NONSENSE: &str = "no such value";
 /// The path of a file on a disk that is not mounted.
-const NOWHERE: &str = "/nowhere/at/all";
+pub(super) const NOWHERE: &str = "/nowhere/at/all";
 
 /// The exit codes for a mistake in the configuration: arguments, installed, configured.
 const MISTAKE: [i32; 3] = [2, 5, 6];
@@ -23,16 +23,13 @@ impl Trial<'_> {
             if parameter.required && given.contains_key(name) {
                 let mut without = self.action("start");
                 without.parameters.remove(name);
-                self.mistaken(
-                    &format!("a start without '{name}' reports the mistake"),
-                    &without,
-                )
-                .await;
+                let check = format!("a start without '{name}' reports the mistake");
+                self.mistaken(&check, &without, Some(parameter)).await;
             }
             if has_few_values(parameter) {
                 let wrong = with(self.action("start"), name, NONSENSE);
                 let check = format!("a start with {name}=\"{NONSENSE}\" reports the mistake");
-                self.mistaken(&check, &wrong).await;
+                self.mistaken(&check, &wrong, None).await;
             }
             if given
                 .get(name)
@@ -43,27 +40,50 @@ impl Trial<'_> {
         }
     }
 
-    async fn mistaken(&mut self, check: &str, action: &Action) {
+    /// `omitted` is the parameter that the start lacks.
+    async fn mistaken(&mut self, check: &str, action: &Action, omitted: Option<&Parameter>) {
         let before = self.snapshot();
         let outcome = self.runner.run(action, |_, _| {}).await;
         let seen = answer("start", &outcome);
         match outcome.rc {
             rc if outcome.status == Status::Done && MISTAKE.contains(&rc) => self.passed(check),
             0 => {
+                let is_right = match omitted {
+                    Some(parameter) => self.runs_by_default(parameter, &before).await,
+                    None => false,
+                };
                 let stop = Action {
                     operation: "stop".to_owned(),
                     ..action.clone()
                 };
                 self.runner.run(&stop, |_, _| {}).await;
-                self.warn(
-                    check,
-                    "a mistake in the configuration is not noticed when it is made, but when it does damage",
-                    seen,
-                );
+                match is_right {
+                    true => self.passed(check),
+                    false => self.warn(
+                        check,
+                        "a mistake in the configuration is not noticed when it is made, but when it does damage",
+                        seen,
+                    ),
+                }
             }
             _ => self.failed(check, TELL, seen),
         }
         self.clear(&before).await;
+    }
+
+    /// Whether the resource, which was started without this parameter, runs with a default for it.
+    async fn runs_by_default(&mut self, parameter: &Parameter, before: &Snapshot) -> bool {
+        let mut probe = self.action("probe");
+        let given = probe.parameters.remove(&parameter.name).unwrap_or_default();
+        let script = match self.runner.locate(&probe) {
+            Ok(Agent::Ocf(file)) => fs::read_to_string(file).unwrap_or_default(),
+            _ => String::new(),
+        };
+        let started = CommandLine::of_all(&self.snapshot().new_processes(before));
+        let has_default = parameter.default.as_ref().is_some_and(|it| !it.is_empty())
+            || sets_default(&script, &parameter.name)
+            || !given.is_empty() && started.iter().any(|it| it.has(&given));
+        has_default && is_success(&self.run(&probe).await)
     }
 
     /// The resource's files may be on a disk that another resource mounts only on the node where both run.
@@ -85,7 +105,7 @@ impl Trial<'_> {
     }
 }
 
-fn with(mut action: Action, name: &str, value: &str) -> Action {
+pub(super) fn with(mut action: Action, name: &str, value: &str) -> Action {
     action.parameters.insert(name.to_owned(), value.to_owned());
     action
 }
@@ -96,4 +116,33 @@ fn has_few_values(parameter: &Parameter) -> bool {
         parameter.kind.as_str(),
         "integer" | "select" | "time" | "percentage"
     )
+}
+
+/// Whether a shell script gives the parameter's variable a value of its own.
+fn sets_default(script: &str, name: &str) -> bool {
+    let variable = format!("OCF_RESKEY_{name}");
+    script.split(&variable).skip(1).any(|rest| {
+        let value = rest.trim_start_matches(':').strip_prefix(['=', '-']);
+        let value = value.unwrap_or_default().trim_start_matches(['"', '\'']);
+        value.starts_with(|c: char| c != '}' && !c.is_whitespace())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_value_is_no_default() {
+        for (script, has_one) in [
+            (r#": ${OCF_RESKEY_port="80"}"#, true),
+            ("port=${OCF_RESKEY_port:-80}", true),
+            ("port=${OCF_RESKEY_port:-}", false),
+            (r#": ${OCF_RESKEY_port:=""}"#, false),
+            ("port=$OCF_RESKEY_port\n", false),
+            ("other=${OCF_RESKEY_port_name:-http}", false),
+        ] {
+            assert_eq!(sets_default(script, "port"), has_one, "{script}");
+        }
+    }
 }

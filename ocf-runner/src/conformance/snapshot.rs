@@ -5,7 +5,11 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use std::{collections::BTreeSet, fs};
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+};
 
 /// A process id with its start time, which tells the process from a later one with the same id.
 pub(super) type Process = (i32, u64);
@@ -54,12 +58,76 @@ impl Snapshot {
     pub(super) fn more_than(&self, before: &Self) -> Vec<String> {
         let processes = self.new_processes(before);
         let things = self.things.difference(&before.things).cloned();
-        let named = processes.into_iter().map(|(pid, _)| {
-            let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-            format!("process {pid} ({})", name.trim())
-        });
+        let named = processes.into_iter();
+        let named = named.map(|(pid, _)| format!("process {pid} ({})", name(pid)));
         named.chain(things).collect()
     }
+
+    /// Describes the new processes that have the name of one of `first`, and run beside it without being its workers.
+    pub(super) fn doubles(&self, first: &[Process], before: &Self) -> Vec<String> {
+        let first = Vec::from_iter(first.iter().filter(|it| runs(it)).map(|(pid, _)| *pid));
+        let workers = Vec::from_iter(first.iter().flat_map(|pid| process::below(*pid)));
+        let mut later = self.new_processes(before);
+        later.retain(|it| !first.contains(&it.0) && !workers.contains(it));
+        let doubles = later.into_iter().filter_map(|(pid, _)| {
+            let own = name(pid);
+            let twin = first.iter().find(|other| name(**other) == own)?;
+            Some(format!("process {pid} ({own}) runs beside process {twin}"))
+        });
+        doubles.collect()
+    }
+}
+
+/// What a process runs.
+#[derive(Clone, Debug)]
+pub(super) struct CommandLine {
+    executable: Option<PathBuf>,
+    words: Vec<String>,
+}
+
+impl CommandLine {
+    pub(super) fn of_all(processes: &[Process]) -> Vec<Self> {
+        let all = processes.iter().map(|(pid, _)| {
+            let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+            let line = String::from_utf8_lossy(&line);
+            Self {
+                executable: fs::read_link(format!("/proc/{pid}/exe")).ok(),
+                words: line.split('\0').map(str::to_owned).collect(),
+            }
+        });
+        all.collect()
+    }
+
+    /// Whether it runs this program, or gives it to an interpreter.
+    pub(super) fn runs(&self, program: &Path) -> bool {
+        let is_executable = |file| self.executable == Some(file);
+        program.canonicalize().is_ok_and(is_executable)
+            || self.words.iter().any(|word| Path::new(word) == program)
+    }
+
+    /// Whether this is one of its words.
+    pub(super) fn has(&self, word: &str) -> bool {
+        self.words.iter().any(|own| own == word)
+    }
+}
+
+/// Whether a process waits for TCP connections.
+pub(super) fn listens((pid, _): &Process) -> bool {
+    let listening = |words: &[&str]| match words {
+        [_, _, _, "0A", _, _, _, _, _, inode, ..] => Some(format!("socket:[{inode}]")),
+        _ => None,
+    };
+    let files = ["tcp", "tcp6"].map(|file| format!("/proc/{pid}/net/{file}"));
+    let sockets = files.iter().flat_map(|file| table(file, listening));
+    let sockets = BTreeSet::from_iter(sockets.map(PathBuf::from));
+    let open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter();
+    let mut open = open.flatten().flatten();
+    open.any(|file| fs::read_link(file.path()).is_ok_and(|it| sockets.contains(&it)))
+}
+
+fn name(pid: i32) -> String {
+    let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+    name.trim().to_owned()
 }
 
 /// Sends a signal to those of the processes that still exist.

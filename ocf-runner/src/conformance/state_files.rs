@@ -87,6 +87,11 @@ impl StateFiles {
         servers.filter(|(_, started)| *started >= began).collect()
     }
 
+    /// The files that were found.
+    pub(super) fn found(&self) -> impl Iterator<Item = PathBuf> {
+        self.found.iter().cloned()
+    }
+
     /// Deletes the files that were found, and returns those that were still there.
     pub(super) fn delete(&mut self) -> Vec<PathBuf> {
         let found = std::mem::take(&mut self.found).into_iter();

@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod lies;
+
 use std::{
     fs,
     os::unix::fs::PermissionsExt as _,
@@ -368,14 +370,21 @@ fn write_agent(dir: &Path, name: &str, script: &str) {
     fs::set_permissions(&file, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
+/// Returns the exit code, and the checks that have failed.
 fn test(dir: &Path, agent: &str) -> (i32, Vec<String>) {
+    findings(dir, agent, &[], &["failed"])
+}
+
+/// Returns the exit code, and the checks with one of these verdicts.
+fn findings(dir: &Path, agent: &str, more: &[&str], verdicts: &[&str]) -> (i32, Vec<String>) {
     let state = format!("state={}", dir.join("state").display());
     let dir = dir.display().to_string();
-    let answer = run(&["test", agent, "--json", "--agents", &dir, "-p", &state]);
+    let words = ["test", agent, "--json", "--agents", &dir, "-p", &state];
+    let answer = run(&[&words, more].concat());
     let report: serde_json::Value = serde_json::from_str(&answer.out)
         .unwrap_or_else(|e| panic!("{e}: {}{}", answer.out, answer.err));
     let failed = report["findings"].as_array().unwrap().iter();
-    let failed = failed.filter(|f| f["verdict"] == "failed");
+    let failed = failed.filter(|f| verdicts.iter().any(|verdict| f["verdict"] == *verdict));
     (
         answer.code,
         failed
@@ -470,14 +479,17 @@ fn a_degraded_service_is_no_mistake() {
     assert_eq!(test(dir.path(), "ocf:right:Degraded"), (0, Vec::new()));
 }
 
+fn agent_of_the_manual() -> &'static str {
+    let page = include_str!("../../../docs/ocf-runner.md");
+    let script = page.split("```sh\n").find(|block| block.starts_with("#!"));
+    script.unwrap().split("```").next().unwrap()
+}
+
 /// The example in docs/ocf-runner.md is what people start from.
 #[test]
 fn the_agent_of_the_documentation_passes() {
-    let page = include_str!("../../../docs/ocf-runner.md");
-    let script = page.split("```sh\n").find(|block| block.starts_with("#!"));
-    let script = script.unwrap().split("```").next().unwrap();
     let dir = TempDir::new().unwrap();
-    write_agent(dir.path(), "mine/webdir", script);
+    write_agent(dir.path(), "mine/webdir", agent_of_the_manual());
     let (agents, served) = (dir.path().display().to_string(), "directory=/usr/share");
     let words = [
         "test",

@@ -21,6 +21,7 @@ use std::{
     collections::BTreeMap,
     env,
     os::unix::process::{CommandExt as _, parent_id},
+    path::{Path, PathBuf},
     process::Command,
 };
 
@@ -34,14 +35,22 @@ TMPDIR=$dir "$@"; code=$?
 rm -rf "$dir"
 exit $code"#;
 /// The same in a separate network with an address, and with the matching `/sys`, where agents look for interfaces. `/run` has
-/// only its directories: files that appear there belong to the agent, and the test deletes them.
+/// only its directories: files that appear there belong to the agent, and the test deletes them. The arguments before `--` are
+/// paths in `/run` that stay as they are.
 const NETWORK: &str = r#"
 mount -t sysfs sysfs /sys
-folders=$(mktemp)
-(cd /run && find . -xdev -type d -print0 | tar --null --no-recursion -cf "$folders" -T -)
-mount -t tmpfs tmpfs /run
-tar -C /run -xpf "$folders"
-rm "$folders"
+run=$(mktemp -d) && mount -n -t tmpfs tmpfs "$run" || exit 1
+(cd /run && find . -xdev -type d -print0 2>/dev/null | tar --null --no-recursion -cf - -T -) | tar -C "$run" -xpf -
+while [ "$1" != -- ]; do
+    kept=$run${1#/run}
+    mkdir -p "${kept%/*}"
+    if [ -d "$1" ]; then mkdir -p "$kept"; elif [ ! -e "$kept" ]; then touch "$kept"; fi
+    mount -n --rbind "$1" "$kept"
+    shift
+done
+shift
+mount -n --move "$run" /run || exit 1
+rmdir "$run"
 ip link set lo up
 ip link add eth0 type veth peer name peer0
 ip link set eth0 up
@@ -74,7 +83,7 @@ pub(super) fn main(arguments: &TestArguments) -> Result<u8, Failure> {
         if arguments.isolated {
             check_isolation()?;
         }
-        return Err(again_below_a_shell(arguments.isolated));
+        return Err(again_below_a_shell(arguments));
     }
     let target = Target::of(&arguments.target, &arguments.subject)?;
     let runner = target.arguments.runner();
@@ -125,7 +134,8 @@ fn check_isolation() -> Result<(), Failure> {
 }
 
 /// Restarts this program as the child of a shell, which adopts everything that agents leave running.
-fn again_below_a_shell(isolated: bool) -> Failure {
+fn again_below_a_shell(arguments: &TestArguments) -> Failure {
+    let isolated = arguments.isolated;
     let own = env::current_exe().unwrap_or_else(|_| "/proc/self/exe".into());
     let script = if isolated { NETWORK } else { SHELL };
     let mut command = match isolated {
@@ -143,8 +153,11 @@ fn again_below_a_shell(isolated: bool) -> Failure {
         );
     }
     let words = env::args_os().skip_while(|word| word != "test");
+    command.args(["-c", script, "sh"]);
+    if isolated {
+        command.args(needed_in_run(arguments, &own)).arg("--");
+    }
     command
-        .args(["-c", script, "sh"])
         .arg(own)
         .arg("ocf-runner")
         .args(words)
@@ -152,6 +165,24 @@ fn again_below_a_shell(isolated: bool) -> Failure {
     let error = command.exec();
     let program = command.get_program().to_string_lossy();
     Failure::new(exit::ERROR, format!("cannot run {program}: {error}"))
+}
+
+/// The agents, programs and settings that are in `/run`, as they are on a node of a lab.
+fn needed_in_run(arguments: &TestArguments, own: &Path) -> Vec<PathBuf> {
+    let config = arguments.subject.runner().config().clone();
+    let mut paths = config.extra_dirs;
+    paths.extend([config.ocf_root, own.into(), transport::config::path(None)]);
+    paths.extend(config.sbin_dir.into_iter().chain(config.secrets_dir));
+    paths.extend(arguments.subject.cib.clone());
+    paths.extend(Some(PathBuf::from(&arguments.target)).filter(|file| file.is_file()));
+    // The state of the resources that really run must stay out of the test's reach.
+    let scratch = config.scratch_dir.and_then(|dir| dir.canonicalize().ok());
+    let holds_state = |path: &Path| scratch.as_ref().is_some_and(|dir| dir.starts_with(path));
+    let paths = paths.iter().filter_map(|path| path.canonicalize().ok());
+    let is_in_run = |path: &Path| path.parent().is_some_and(|dir| dir.starts_with("/run"));
+    paths
+        .filter(|path| is_in_run(path) && !holds_state(path))
+        .collect()
 }
 
 /// Returns the agent's metadata, or why it cannot be read.
