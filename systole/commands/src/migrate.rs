@@ -20,6 +20,7 @@ mod shared_storage;
 mod summary;
 mod surroundings;
 mod takeover;
+mod witness;
 
 use cib::{Element, options::cluster};
 use clap::Parser;
@@ -165,6 +166,9 @@ struct Migration {
     runs_on: bool,
     name: String,
     members: Vec<Member>,
+    /// The old nodes run `corosync-qdevice`.
+    has_quorum_device: bool,
+    witness: Option<witness::Witness>,
     document: Element,
     checked: check::Checked,
     /// What happens if a node is lost, unless fencing is enabled.
@@ -180,7 +184,9 @@ impl Migration {
         document::choose_takeover(&mut document, former.choice());
         let hosts = &old.hosts;
         let configuration = document.child_or_insert("configuration");
-        let members = nodes::agree(configuration, &mut found, &Resolver { hosts, look_up });
+        let resolver = Resolver { hosts, look_up };
+        let members = nodes::agree(configuration, &mut found, &resolver);
+        let witness = witness::of(&mut found, &members, &resolver);
         let mut report = found.report;
         let in_document = document::option(&document, cluster::CLUSTER_NAME.name);
         let name = name(found.name.as_deref().or(in_document), &mut report);
@@ -188,19 +194,21 @@ impl Migration {
         shared_storage::check(&document, old.sbd.as_ref(), &mut report);
         let checked = check::check(
             &document,
-            &members,
+            (&members, witness.is_some()),
             old.stack,
             old.runs_on,
             now_s,
             &mut report,
         );
         Self {
-            forecast: former.forecast(&checked.started, (members.len(), false), now_s),
+            forecast: former.forecast(&checked.started, (members.len(), witness.is_some()), now_s),
             files: old.files,
             stack: old.stack,
             runs_on: old.runs_on,
             name,
             members,
+            has_quorum_device: !found.quorum_device.is_empty(),
+            witness,
             document,
             checked,
             report,

@@ -24,6 +24,7 @@ mod pair;
 pub mod pauses;
 pub mod pending;
 mod problems;
+mod quorum_device;
 mod recorded;
 mod remotes;
 mod rooms;

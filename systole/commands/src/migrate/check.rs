@@ -34,7 +34,7 @@ pub(super) struct Checked {
 /// Checks a document. `runs_on` says whether the services keep running when the old cluster stops.
 pub(super) fn check(
     document: &Element,
-    members: &[Member],
+    (members, has_witness): (&[Member], bool),
     stack: Stack,
     runs_on: bool,
     now_s: i64,
@@ -53,7 +53,8 @@ pub(super) fn check(
     } else if !checked.has_resources {
         report.open("the old cluster has no resources: see whether its files were copied whole");
     }
-    checked.fences = fencing(document, members.len(), now_s, report);
+    let voters = members.len() + usize::from(has_witness);
+    checked.fences = fencing(document, voters, now_s, report);
     checked
 }
 
@@ -138,12 +139,12 @@ fn placed(cib: &Element, now_s: i64) -> Checked {
 }
 
 /// Returns whether a lost node can be fenced, and says what follows if not.
-fn fencing(document: &Element, nodes: usize, now_s: i64, report: &mut Report) -> bool {
+fn fencing(document: &Element, voters: usize, now_s: i64, report: &mut Report) -> bool {
     let options = Options::of(document, now_s);
     let is_device = |e: &&Element| e.attr("class") == Some("stonith");
     let mut devices = document::definitions(document).filter(is_device);
     let has_device = devices.any(|device| document::why_not(device).is_none());
-    report.open(match (options.fencing, nodes) {
+    report.open(match (options.fencing, voters) {
         (true, _) if has_device => return true,
         (_, 0 | 1) => return true,
         (true, _) => "no fence device works here: until a device or a watchdog is set up, the resources of a lost node wait",

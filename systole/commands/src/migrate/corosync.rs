@@ -188,6 +188,15 @@ fn account_for(setting: &Setting<'_>, found: &mut Found) {
     }
     let path = [section, name].join(".");
     let path = path.trim_start_matches('.');
+    if matches!(section, "quorum.device" | "quorum.device.net") {
+        if name == "host" {
+            found.quorum_host = Some(setting.value.to_owned());
+        }
+        // Their fate depends on the number of members.
+        return found
+            .quorum_device
+            .push(format!("{path}: {}", setting.value));
+    }
     match fate(section, name, setting.value) {
         // The command of a heuristic may contain a password.
         Some(fate) if name == "key" || name.starts_with("exec_") => found.report.about(path, fate),
@@ -213,10 +222,6 @@ fn fate(section: &str, name: &str, value: &str) -> Option<(Fate, &'static str)> 
         (_, "quorum.device.heuristics", _) => {
             (Fate::Open, "a witness runs no tests before it votes")
         }
-        (_, "quorum.device" | "quorum.device.net", _) => (
-            Fate::Changed,
-            "install Systole on the host of the quorum device and let it join with --witness; it votes but runs no resources",
-        ),
         ("logging", ..) => report::LOGGING,
         ("uidgid", ..) => report::ACCESS,
         ("resources", _, "watchdog_device") if matches!(value, "" | "off") => report::INTERNAL,

@@ -49,6 +49,10 @@ pub(super) struct Found {
     pub(super) tolerance: Option<(u64, String)>,
     /// Corosync's `last_man_standing` is on.
     pub(super) last_man_standing: bool,
+    /// The settings of Corosync's quorum device, as they are shown. There are none without a device.
+    pub(super) quorum_device: Vec<String>,
+    /// The host of that device, as it is written.
+    pub(super) quorum_host: Option<String>,
     /// `ha.cf` says that the resources are in a CIB, not in `haresources`.
     pub(super) uses_cib: bool,
     /// Whether groups return to their home nodes, and the directive that says so.

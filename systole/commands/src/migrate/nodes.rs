@@ -21,10 +21,14 @@ pub(super) struct Member {
 impl Member {
     /// Returns the options of `systole cluster init` and `join`.
     pub(super) fn options(&self) -> String {
-        let shown = |ip: &Option<IpAddr>| ip.map_or("ITS-ADDRESS".to_owned(), |ip| ip.to_string());
-        let addresses: Vec<String> = self.addresses.iter().map(shown).collect();
-        format!("--node {} --address {}", self.name, addresses.join(","))
+        format!("--node {} --address {}", self.name, shown(&self.addresses))
     }
+}
+
+/// Returns the addresses of a machine as an argument, with a word to replace for each that is not known.
+pub(super) fn shown(addresses: &[Option<IpAddr>]) -> String {
+    let shown = |ip: &Option<IpAddr>| ip.map_or("ITS-ADDRESS".to_owned(), |ip| ip.to_string());
+    Vec::from_iter(addresses.iter().map(shown)).join(",")
 }
 
 /// Turns host names into addresses, because the cluster uses only addresses.
@@ -57,6 +61,13 @@ impl Resolver<'_> {
             all.retain(|ip| !ip.is_loopback());
         }
         all
+    }
+
+    /// The address to use for a host. `prefers_ipv6` chooses the family, if it is set.
+    pub(super) fn address(&self, written: &str, prefers_ipv6: Option<bool>) -> Option<IpAddr> {
+        let all = self.addresses(written);
+        let preferred = all.iter().find(|ip| Some(ip.is_ipv6()) == prefers_ipv6);
+        preferred.or(all.first()).copied()
     }
 
     /// The name of a machine that is in no CIB.
@@ -234,13 +245,7 @@ fn member(entry: &Entry, found: &mut Found, resolver: &Resolver<'_>) -> Member {
     told.extend(machine.and_then(|m| Some(format!("with nodeid {}", m.id.as_ref()?))));
     told.extend((written != own).then(|| format!("at {}", written.join(", "))));
     found.report.taken(told.join(" "));
-    let resolve = |name: &String| {
-        let all = resolver.addresses(name);
-        let preferred = all
-            .iter()
-            .find(|ip| Some(ip.is_ipv6()) == found.prefers_ipv6);
-        preferred.or(all.first()).copied()
-    };
+    let resolve = |name: &String| resolver.address(name, found.prefers_ipv6);
     Member {
         name: entry.name.clone(),
         addresses: written.iter().map(resolve).collect(),

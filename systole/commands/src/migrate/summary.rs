@@ -1,6 +1,6 @@
 //! Puts the result of a migration into words. It tells nobody to stop a service unless the check has passed.
 
-use super::{Migration, installation::Stack, report::Fate};
+use super::{Migration, installation::Stack, nodes, report::Fate};
 use process::shell::typed;
 use std::path::Path;
 
@@ -78,6 +78,16 @@ fn steps(migration: &Migration, file: &str) -> Vec<String> {
         let name = &other.name;
         let text = format!("On {name}: run what 'systole cluster token' prints on {at}, with");
         (text, vec![format!("  {}", other.options()), start.clone()])
+    }));
+    steps.extend(migration.witness.iter().map(|witness| {
+        let text = format!(
+            "The quorum device becomes a witness. On {}, install Systole, and run what 'systole cluster token' prints on {at}, with",
+            witness.host
+        );
+        let options = format!("  --witness --address {}", nodes::shown(&[witness.address]));
+        let shared = "Its corosync-qnetd can stay. If that host is a node or the witness of another cluster, first read \
+                      \"Witnesses\" in docs/reference/votes.md.";
+        (text, vec![options, start.clone(), shared.to_owned()])
     }));
     steps.push((
         format!("On {at}, load the configuration, and see that every node has the agents and files that it needs:"),
@@ -189,5 +199,10 @@ fn stopping(migration: &Migration) -> Option<Step> {
     let kept = kept
         .into_iter()
         .filter(|_| migration.runs_on && migration.stack == Stack::Corosync);
-    Some((text, kept.chain([stop.to_owned(), after]).collect()))
+    // The last node needs the device's vote until Pacemaker has stopped.
+    let device = migration
+        .has_quorum_device
+        .then(|| "systemctl disable --now corosync-qdevice".to_owned());
+    let commands = kept.chain([stop.to_owned()]).chain(device).chain([after]);
+    Some((text, commands.collect()))
 }

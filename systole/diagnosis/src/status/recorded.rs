@@ -1,6 +1,6 @@
 //! What the status takes from the history and from files. Reading them may hang with a disk.
 
-use super::{FailedStart, Problem, boot, failed_starts, problems::problem};
+use super::{FailedStart, Problem, boot, failed_starts, problems::problem, quorum_device};
 use crate::{drill::record, history, triggers};
 use client::daemon::Daemon;
 use crmd_core::record::Record;
@@ -12,7 +12,7 @@ pub(super) struct Recorded {
     /// Configuration changes made before something failed.
     pub(super) revisions: Vec<Record>,
     pub(super) failed_starts: Vec<FailedStart>,
-    /// On failed drills, on a key that others can read, on a unit that will not start at boot, and on what can start a unit unasked.
+    /// On failed drills, on a key that others can read, on a quorum device, on a unit that will not start at boot, and on what can start a unit unasked.
     pub(super) notes: Vec<Problem>,
 }
 
@@ -25,7 +25,12 @@ impl Recorded {
         let next = "mend the cause, and repeat the drill; to see what happened: systole history";
         let drills = record::Results::of_latest(&mut daemon, view);
         let mut notes = Vec::from_iter(drills.failures().map(|what| problem(what, next)));
-        let key = Files::of(&daemon.config().paths).and_then(|files| files.exposed_key());
+        let files = Files::of(&daemon.config().paths);
+        let conf = files
+            .as_ref()
+            .and_then(|it| cib::store::read_text(it.conf()).ok());
+        notes.extend(conf.and_then(|it| quorum_device::note(&it, &daemon.state().ok()?.members)));
+        let key = files.and_then(|files| files.exposed_key());
         notes.extend(key.map(|(what, next)| {
             problem(
                 format!("{what}. With that key, they can join a machine to the cluster."),

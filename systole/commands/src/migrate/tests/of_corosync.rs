@@ -278,6 +278,55 @@ fn last_man_standing_becomes_the_option() {
 }
 
 #[test]
+fn a_quorum_device_becomes_a_witness_where_its_vote_helps() {
+    let with = |names: &[&str], host: &str| {
+        let device =
+            format!("quorum {{\ndevice {{\nmodel: net\nnet {{\nhost: {host}\n}}\n}}\n}}\n");
+        let hosts = "192.0.2.1 oak\n2001:db8::9 arbiter\n192.0.2.9 arbiter";
+        with_nodes(&(nodelist(names) + &device), &[], hosts)
+    };
+    let pair = ["name: oak", "name: elm"];
+    let done = with(&pair, "arbiter");
+    let in_order = [
+        "systemctl stop pacemaker corosync",
+        "systemctl disable --now corosync-qdevice",
+        "On elm:",
+        "On arbiter, install Systole",
+        "--witness --address 192.0.2.9",
+        "cibadmin --replace",
+    ];
+    done.passes(&in_order).hides(&["neither takes over"]);
+    assert!(in_order.map(|it| done.summary.find(it)).is_sorted());
+    with(&pair, "unknown").passes(&["--witness --address ITS-ADDRESS"]);
+    for (done, reason) in [
+        (with(&pair, "oak"), "runs on a node"),
+        (
+            with(&["name: a", "name: b", "name: c"], "arbiter"),
+            "odd number",
+        ),
+    ] {
+        done.passes(&["disable --now corosync-qdevice"])
+            .tells(Fate::Open, &[reason])
+            .hides(&["--witness"]);
+    }
+}
+
+#[test]
+fn a_pair_without_fencing_takes_over_only_if_it_ignores_the_quorum() {
+    let with = |option: &str| {
+        let cib = cib(PAIR, [&format!("{NO_FENCING}{option}"), APP, ""]);
+        migrated(&[
+            (COROSYNC, nodelist(&["name: oak", "name: elm"])),
+            (CIBS[0], cib),
+        ])
+    };
+    with("").passes(&["neither takes over"]).hides(&["qdevice"]);
+    with(r#"<nvpair id="q" name="no-quorum-policy" value="ignore"/>"#)
+        .passes(&["services run twice"])
+        .hides(&["neither takes over"]);
+}
+
+#[test]
 fn wrong_nodes_fail_the_check() {
     for (nodes, in_cib, reason) in [
         (["name: oak", "name: ash"], PAIR, "the nodes disagree: elm"),
