@@ -20,6 +20,7 @@ pub const TOOLS: &[&str] = &[
     "e2fsprogs",
     "faketime",
     "fence-agents",
+    "firewalld",
     "ipmitool",
     "iproute2",
     "iputils-ping",

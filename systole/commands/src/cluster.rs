@@ -2,6 +2,7 @@
 
 mod addresses;
 mod call;
+mod check_ports;
 mod connect;
 mod destroyed;
 mod drain;
@@ -55,6 +56,8 @@ enum Verb {
     /// Answer the questions of `setup` on this machine.
     #[command(hide = true)]
     SetupRemote(setup::remote::Remote),
+    /// Check the ports between machines that are in no cluster yet, without ssh. Run it on all of them at once.
+    CheckPorts(check_ports::CheckPorts),
     /// Create a new cluster with this node as its first member.
     Init(WithJson<init::Init>),
     /// Create a token with which one node can join, and print the command to run there; list or cancel tokens.
@@ -149,6 +152,7 @@ fn act(verb: Verb, path: PathBuf, report: &mut Report) -> Result<(), Failure> {
     runtime.block_on(async {
         match verb {
             Verb::SetupRemote(remote) => remote.run(&path).await,
+            Verb::CheckPorts(check) => check.run(report).await,
             Verb::Init(init) => {
                 forming::refuse_another_cluster()?;
                 init.verb.run(&path, report).await

@@ -27,6 +27,7 @@ pub mod ocf;
 mod order;
 mod parts;
 mod pgsql;
+mod ports;
 mod private_file;
 mod progress;
 mod quorum;

@@ -1,7 +1,8 @@
 //! `systole migrate`: converts the configuration of a Pacemaker, Heartbeat or keepalived installation. Reports what was
 //! taken over, what was changed and what has no equivalent, checks the result, and only then says which commands to run next.
 //!
-//! It only reads files and writes one. No cluster is contacted, created or changed, except by its last step, `finish`.
+//! It reads files and writes one, and on a node it tries the other nodes' ports. No cluster is contacted, created or changed, except by its
+//! last step, `finish`.
 
 mod check;
 mod corosync;
@@ -13,6 +14,7 @@ mod haresources;
 mod heartbeat;
 mod installation;
 mod keepalived;
+mod network;
 mod nodes;
 mod report;
 mod scripts;
@@ -79,7 +81,7 @@ impl Tool for Arguments {
         if let Some(file) = &self.finish {
             return finish::run(file, self.force, output);
         }
-        let migration = Migration::of(self.read()?, &look_up, time::now_s());
+        let mut migration = Migration::of(self.read()?, &look_up, time::now_s());
         let is_below = |dir: &str| {
             let both = self
                 .write
@@ -97,6 +99,10 @@ impl Tool for Arguments {
             "the result of a migration",
             is_result,
         )?;
+        if migration.has_passed() {
+            // The steps have a check of the ports in any case.
+            migration.seen = network::look(&migration).unwrap_or_default();
+        }
         for line in summary::lines(&migration, &self.write) {
             output.line(&line);
         }
@@ -156,6 +162,9 @@ pub(crate) fn corosync_conf(text: &str) -> CorosyncSettings {
     }
 }
 
+/// A sentence, and the lines below it.
+type Step = (String, Vec<String>);
+
 /// The new cluster, and how it came from the old one.
 #[derive(Debug)]
 struct Migration {
@@ -169,6 +178,7 @@ struct Migration {
     /// The old nodes run `corosync-qdevice`.
     has_quorum_device: bool,
     witness: Option<witness::Witness>,
+    seen: Option<network::Seen>,
     document: Element,
     checked: check::Checked,
     /// What happens if a node is lost, unless fencing is enabled.
@@ -209,6 +219,7 @@ impl Migration {
             members,
             has_quorum_device: !found.quorum_device.is_empty(),
             witness,
+            seen: None,
             document,
             checked,
             report,

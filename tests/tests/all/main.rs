@@ -20,6 +20,7 @@ mod fence;
 mod fence_agents;
 mod fence_outage;
 mod fence_setup;
+mod firewalls;
 mod first_steps;
 mod forming;
 mod ipmi;

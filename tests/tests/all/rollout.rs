@@ -50,7 +50,11 @@ fn one_command_finds_a_firewall_then_makes_a_cluster_and_extends_it() {
     cluster.on("beta", "nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; tcp dport 5561 drop; }'");
     setup(WORKSTATION, "alpha beta").ends(
         1,
-        &["alpha: cannot reach beta at 192.0.2.2 on TCP port 5561 ("],
+        &[
+            "alpha: cannot reach beta at 192.0.2.2 on TCP port 5561 (",
+            "beta: to open its firewall",
+            "nft insert rule inet wall in tcp dport",
+        ],
     );
     cluster.on("beta", "nft delete table inet wall");
     setup(WORKSTATION, "alpha beta").ends(0, &["alpha (192.0.2.1): create"]);

@@ -104,16 +104,18 @@ impl Place {
     }
 
     pub(super) fn ports(&self) -> Ports {
-        let Some(first) = self.ports else {
-            return Ports::default();
-        };
-        Ports {
-            crmd: first,
-            stonithd: first.saturating_add(1),
-            join: first.saturating_add(2),
-            witness: first.saturating_add(3),
-        }
+        ports_from(self.ports)
     }
+}
+
+/// Returns the ports that `--ports` stands for.
+pub(super) fn ports_from(first: Option<u16>) -> Ports {
+    first.map_or_else(Ports::default, |first| Ports {
+        crmd: first,
+        stonithd: first.saturating_add(1),
+        join: first.saturating_add(2),
+        witness: first.saturating_add(3),
+    })
 }
 
 /// Create a new cluster with this node as its first member.

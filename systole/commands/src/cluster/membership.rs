@@ -6,14 +6,14 @@ use super::{
     Failure,
     init::{Place, list, obstacles},
 };
-use crate::report::Report;
+use crate::{ports::numbers, report::Report};
 use proto::join::{LookRequest, keys_client::KeysClient};
 use serde_json::json;
 use std::{net::SocketAddr, path::Path, time::Duration};
 use tokio::time::timeout;
 use tonic::{Code, Status};
 use transport::{
-    config::{Config, Ports, bad_name},
+    config::{Config, bad_name},
     identity,
     members::List,
     tls::{Connector, Target},
@@ -170,10 +170,6 @@ pub(super) fn describe(config: &Config, report: &mut Report) {
     report.set("id", json!(config.cluster.id));
     report.set("node", json!(config.node.name));
     report.set("addresses", json!(config.node.addresses));
-}
-
-pub(super) fn numbers(ports: Ports) -> [u16; 4] {
-    [ports.crmd, ports.stonithd, ports.join, ports.witness]
 }
 
 /// Returns whether this node is a witness, if that is known. It asks the others, because the files of a node that was removed in

@@ -9,7 +9,11 @@ mod session;
 mod target;
 
 use super::{Failure, init::list};
-use crate::{progress::Progress, report::Report};
+use crate::{
+    ports::{self, Closed},
+    progress::Progress,
+    report::Report,
+};
 use checks::Machine;
 use clap::Args;
 use remote::{Facts, Question};
@@ -299,24 +303,28 @@ impl Node {
 
     /// Tries the ports of another machine, and returns a problem for each of its addresses at which some are closed.
     fn reach(&mut self, other: &Facts) -> Result<Vec<String>, Failure> {
-        let failed: Vec<(SocketAddr, String)> = self
+        let closed: Vec<Closed> = self
             .session
             .ask(&Question::Reach(other.sockets().collect()))?;
-        let problem = |same: &[(SocketAddr, String)]| {
-            let ports: Vec<u16> = same.iter().map(|(socket, _)| socket.port()).collect();
-            let (socket, reason) = &same[0];
+        let problem = |place| {
             format!(
-                "{}: cannot reach {} at {} on TCP port {} ({reason}); open the firewall, or choose other addresses with addr=",
-                self.machine.facts.node,
-                other.node,
-                socket.ip(),
-                list(&ports)
+                "{}: cannot reach {} at {place}; open the firewall, or choose other addresses with addr=",
+                self.machine.facts.node, other.node
             )
         };
-        Ok(failed
-            .chunk_by(|a, b| a.0.ip() == b.0.ip())
-            .map(problem)
-            .collect())
+        Ok(ports::described(&closed).into_iter().map(problem).collect())
+    }
+
+    /// Returns the problem that says how to open this machine's firewall.
+    fn opening(&mut self, peers: Vec<IpAddr>) -> Result<String, Failure> {
+        let facts = &self.machine.facts;
+        let sockets = facts.sockets().collect();
+        let commands: Vec<String> = self.session.ask(&Question::Opening { sockets, peers })?;
+        Ok(format!(
+            "{}: to open its firewall, run there:\n    {}",
+            facts.node,
+            commands.join("\n    ")
+        ))
     }
 
     fn as_json(&self) -> Value {
@@ -345,6 +353,12 @@ fn closed_ports(nodes: &mut [Node]) -> Result<Vec<String>, Failure> {
             if !closed.is_empty() {
                 // The other callers would most likely wait for the same firewall.
                 problems.extend(closed);
+                let others = nodes
+                    .iter()
+                    .map(|it| &it.machine.facts)
+                    .filter(|it| it.node != facts.node);
+                let peers = others.flat_map(|it| it.addresses.clone()).collect();
+                problems.push(nodes[index].opening(peers)?);
                 break;
             }
         }

@@ -1,15 +1,12 @@
 //! Puts the result of a migration into words. It tells nobody to stop a service unless the check has passed.
 
-use super::{Migration, installation::Stack, nodes, report::Fate};
+use super::{Migration, Step, installation::Stack, network, nodes, report::Fate};
 use process::shell::typed;
 use std::path::Path;
 
 /// Where the steps keep the old cluster's last status.
 const STATUS: &str = "/root/pacemaker-status.xml";
 const END: &str = "crm_attribute -n maintenance-mode -D";
-
-/// A sentence, and the lines below it.
-type Step = (String, Vec<String>);
 
 pub(super) fn lines(migration: &Migration, written: &Path) -> Vec<String> {
     let files = migration.files.iter().map(|f| f.display().to_string());
@@ -72,7 +69,8 @@ fn steps(migration: &Migration, file: &str) -> Vec<String> {
     let start = "systole cluster start".to_owned();
     let (name, at) = (&migration.name, &first.name);
     let init = format!("systole cluster init --name {name} {}", first.options());
-    let mut steps = Vec::from_iter(stopping(migration));
+    let mut steps = network::steps(migration);
+    steps.extend(stopping(migration));
     steps.push((format!("On {at}:"), vec![init, start.clone()]));
     steps.extend(others.iter().map(|other| {
         let name = &other.name;
@@ -173,7 +171,7 @@ fn ending(migration: &Migration, at: &str) -> Vec<Step> {
     steps
 }
 
-/// The first step, unless the old installation keeps running while the new cluster is set up.
+/// The step that stops the old cluster, unless the old installation keeps running while the new cluster is set up.
 fn stopping(migration: &Migration) -> Option<Step> {
     let (stop, services) = match migration.stack {
         Stack::Corosync => (

@@ -6,9 +6,10 @@ use crate::{
         Failure, call,
         init::{Place, first_address, obstacles},
         join::towards,
-        membership::{Wanted, numbers},
+        membership::Wanted,
         start,
     },
+    ports::{self, firewall, listen},
     version,
 };
 use clap::Args;
@@ -25,18 +26,14 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    net::{TcpListener, TcpStream},
     task::{JoinSet, spawn_blocking},
-    time::{sleep, timeout},
+    time::sleep,
 };
 use transport::{
     config::{Config, Ports, bad_name},
     identity::files,
     members::List,
 };
-
-/// How long a port may take to accept a connection. It allows for two lost packets.
-const CONNECT_LIMIT: Duration = Duration::from_secs(4);
 
 /// How long the ports are held at most. If the connection is cut, sshd may not notice that for hours.
 const HOLD_LIMIT: Duration = Duration::from_secs(10);
@@ -54,6 +51,11 @@ pub(super) enum Question {
     Listen(Vec<SocketAddr>),
     /// Asks which of these ports cannot be reached, and why.
     Reach(Vec<SocketAddr>),
+    /// Asks for the commands that open these ports of this machine for those peers.
+    Opening {
+        sockets: Vec<SocketAddr>,
+        peers: Vec<IpAddr>,
+    },
     /// Runs a verb of `systole cluster`, and asks for its JSON.
     Run { words: Vec<String>, input: String },
     /// Asks why these nodes are not all online with a quorum. The answer is `None` if they are.
@@ -80,9 +82,7 @@ pub(super) struct Facts {
 
 impl Facts {
     pub(super) fn sockets(&self) -> impl Iterator<Item = SocketAddr> {
-        let with_ports =
-            |address: &IpAddr| numbers(self.ports).map(|port| SocketAddr::new(*address, port));
-        self.addresses.iter().flat_map(with_ports)
+        ports::sockets(&self.addresses, self.ports).into_iter()
     }
 }
 
@@ -132,7 +132,10 @@ impl Remote {
                 });
                 Value::Null
             }
-            Question::Reach(sockets) => json!(unreachable(sockets).await),
+            Question::Reach(sockets) => json!(ports::unreachable(sockets, "").await),
+            Question::Opening { sockets, peers } => {
+                json!(firewall::opening(&sockets, &peers).await)
+            }
             Question::Run { words, input } => run(&words, &input, path)?,
             Question::NotOnline(nodes) => json!(not_online(&Config::load(path)?, &nodes).await),
         })
@@ -207,44 +210,10 @@ pub(super) fn now_ms() -> i64 {
 /// Chooses the address of this host's name, or else the one that leads to the others.
 fn own_address(known_as: &[IpAddr], peers: &[IpAddr]) -> Result<IpAddr, Failure> {
     let source = |to: &IpAddr| towards(SocketAddr::new(*to, Ports::default().join)).ok();
-    let is_own = |address: &&IpAddr| std::net::UdpSocket::bind((**address, 0)).is_ok();
-    let named = known_as.iter().find(is_own).copied();
+    let named = known_as.iter().copied().find(|it| ports::is_own(*it));
     named
         .or_else(|| peers.iter().find_map(source))
         .map_or_else(first_address, Ok)
-}
-
-/// The kernel completes connections to these listeners, so nobody needs to accept them.
-async fn listen(sockets: Vec<SocketAddr>) -> Result<Vec<TcpListener>, String> {
-    let mut listeners = Vec::new();
-    for socket in sockets {
-        listeners.push(
-            TcpListener::bind(socket)
-                .await
-                .map_err(|error| match error.kind() {
-                    io::ErrorKind::AddrInUse => format!(
-                        "another program listens on {socket}; end it, or choose others with --ports"
-                    ),
-                    io::ErrorKind::AddrNotAvailable => {
-                        format!("it does not have the address {}", socket.ip())
-                    }
-                    _ => format!("cannot listen on {socket}: {error}"),
-                })?,
-        );
-    }
-    Ok(listeners)
-}
-
-async fn unreachable(sockets: Vec<SocketAddr>) -> BTreeSet<(SocketAddr, String)> {
-    let attempt = |socket| async move {
-        match timeout(CONNECT_LIMIT, TcpStream::connect(socket)).await {
-            Ok(Ok(_)) => None,
-            Ok(Err(error)) => Some((socket, error.kind().to_string())),
-            Err(_) => Some((socket, "no answer".to_owned())),
-        }
-    };
-    let attempts: JoinSet<_> = sockets.into_iter().map(attempt).collect();
-    attempts.join_all().await.into_iter().flatten().collect()
 }
 
 /// The verb gets a process group of its own, so that it ends its work even if `setup` is interrupted.

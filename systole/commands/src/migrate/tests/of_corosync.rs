@@ -288,6 +288,9 @@ fn a_quorum_device_becomes_a_witness_where_its_vote_helps() {
     let pair = ["name: oak", "name: elm"];
     let done = with(&pair, "arbiter");
     let in_order = [
+        "on each node and on arbiter:",
+        "firewall-cmd --add-port=5560-5563/tcp",
+        "check-ports 192.0.2.1 ITS-ADDRESS 192.0.2.9",
         "systemctl stop pacemaker corosync",
         "systemctl disable --now corosync-qdevice",
         "On elm:",
@@ -429,5 +432,5 @@ fn nodes_join_in_the_order_that_keeps_their_keys() {
     let scsi = r#"<primitive id="disk" class="stonith" type="fence_scsi"/>"#;
     let cib = cib(&[PAIR[1], PAIR[0]], ["", scsi, ""]);
     migrated(&[(COROSYNC, THREE), (CIBS[0], &cib)])
-        .passes(&["disk: the nodes keep their keys", "2. On oak:"]);
+        .passes(&["disk: the nodes keep their keys", "4. On oak:"]);
 }
