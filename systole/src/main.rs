@@ -120,6 +120,9 @@ fn run() -> ExitCode {
     }
     client::time::take_zone_of_this_machine();
     let mut args: Vec<OsString> = std::env::args_os().collect();
+    if supervise::run_as_stand_in(&args) {
+        return ExitCode::SUCCESS;
+    }
     let called = args.first().map(base_name).unwrap_or_default();
     if called == "crm_mon.cgi" {
         // Called by a web server: its arguments come from the visitor and are ignored.

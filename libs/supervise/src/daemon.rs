@@ -179,6 +179,14 @@ fn begin(name: &'static str, context: &Context) -> io::Result<Running> {
     Ok(Running::Own(child))
 }
 
+/// Sends a signal to a daemon, if it runs.
+pub(super) fn signal_by_lock(name: &str, config: &Config, signal: Signal) {
+    let holder = lock::holder(&config.paths.lock_file(name)).ok().flatten();
+    if let Some(running) = holder.and_then(|pid| adopt(pid).ok()) {
+        running.signal(signal);
+    }
+}
+
 fn adopt(pid: u32) -> io::Result<Running> {
     let pid = i32::try_from(pid).ok().and_then(Pid::from_raw);
     let pid = pid.ok_or_else(|| io::Error::other("no process id in its lock file"))?;
@@ -210,7 +218,7 @@ fn spawn(name: &'static str, config: &Path) -> io::Result<Child> {
 
 /// The link of that name next to this program, so that `ps` shows the daemon's name. If there is none, this program. It is never
 /// another one that has been installed since, because that may be unable to read the stored data.
-fn program(name: &str) -> PathBuf {
+pub(super) fn program(name: &str) -> PathBuf {
     let own = PathBuf::from("/proc/self/exe");
     let Ok(real) = std::fs::canonicalize(&own) else {
         return own;

@@ -8,10 +8,15 @@
 mod daemon;
 mod installed;
 mod rotation;
+mod stand_ins;
 mod witness;
 
+pub use stand_ins::run_as_stand_in;
+
 use daemon::{Context, keep};
+use rustix::process as kernel;
 use sd_notify::NotifyState;
+use stand_ins::{Deed, StandIns};
 use std::{
     path::{Path, PathBuf},
     rc::Rc,
@@ -62,6 +67,9 @@ impl<F: AsyncFn(&Config, &dyn Fn(&str)) -> Departure> Leave for F {}
 /// | SIGQUIT | the daemons end at once, without leaving |
 /// | SIGUSR1 | the currently installed program replaces this process, if it can read the stored data; the daemons keep running |
 /// | SIGHUP | a daemon that exited cleanly is started again |
+///
+/// Where the cluster forms from `corosync.conf`, it also starts this program under the names `corosync` and `pacemakerd`. The program
+/// must pass its arguments to [`run_as_stand_in`].
 ///
 /// # Errors
 /// The configuration cannot be read, or another supervisor is running.
@@ -123,8 +131,10 @@ async fn supervise(
     let node = config.node.name.clone();
     let context = Rc::new(Context { config, path });
     let (wake, woken) = watch::channel(());
-    let crmd = Keeper::start("crmd", &context, &woken);
-    let stonithd = Keeper::start("stonithd", &context, &woken);
+    let start_daemons = || ["crmd", "stonithd"].map(|name| Keeper::start(name, &context, &woken));
+    let mut daemons = start_daemons();
+    let mut stand_ins = StandIns::new(&context.config)?;
+    stand_ins.start();
     let web = context
         .config
         .web
@@ -139,21 +149,39 @@ async fn supervise(
     let mut void = std::pin::pin!(is_void(&context.config));
     loop {
         let request = tokio::select! {
+            biased;
             request = signals.next() => request,
             () = &mut void => {
-                for keeper in web.into_iter().chain([crmd, stonithd]) {
+                for keeper in web.into_iter().chain(daemons) {
                     keeper.end().await;
                 }
+                stand_ins.end();
                 return Err(installed::take_over());
+            }
+            deed = stand_ins.deed(false) => {
+                if deed != Deed::AskedToLeave {
+                    crash(deed, &daemons, &context.config);
+                    stand_ins.end();
+                    if !stay_down(&context.config, &mut signals).await {
+                        break;
+                    }
+                    daemons = start_daemons();
+                    stand_ins.start();
+                    continue;
+                }
+                SignalRequest::Leave("the process pacemakerd was told to end")
             }
         };
         match request {
             SignalRequest::Again => wake.send_replace(()),
             SignalRequest::Renew => {
                 let obstacle = installed::check(&context.config.paths.state_dir).await;
-                let reason = obstacle
-                    .err()
-                    .unwrap_or_else(|| installed::take_over().to_string());
+                let reason = obstacle.err().unwrap_or_else(|| {
+                    stand_ins.end();
+                    let error = installed::take_over();
+                    stand_ins.start();
+                    error.to_string()
+                });
                 error!(
                     "cannot switch to the installed program: {reason}; continuing with this one"
                 );
@@ -164,6 +192,10 @@ async fn supervise(
                 let done = tokio::select! {
                     done = depart(&context.config, &leave) => done,
                     () = signals.end() => true,
+                    deed = stand_ins.deed(true) => {
+                        crash(deed, &daemons, &context.config);
+                        true
+                    }
                 };
                 if done {
                     break;
@@ -181,10 +213,46 @@ async fn supervise(
     }
     info!("stopping crmd, then stonithd");
     // stonithd may be needed until crmd has stopped.
-    crmd.end().await;
-    stonithd.end().await;
+    for keeper in daemons {
+        keeper.end().await;
+    }
     info!("crmd and stonithd have stopped; supervise exits");
     Ok(())
+}
+
+/// Causes the fault that somebody has meant by killing a stand-in. For `pacemakerd`, that is the end of this process.
+fn crash(deed: Deed, daemons: &[Keeper], config: &Config) {
+    if deed == Deed::KilledPacemakerd {
+        error!(
+            "the process pacemakerd was killed, so the supervisor ends too; crmd and stonithd keep running"
+        );
+        transport::log::flush();
+        // A process may always kill itself.
+        let _ = kernel::kill_process(kernel::getpid(), kernel::Signal::KILL);
+    }
+    error!(
+        "the process corosync was killed, so crmd and stonithd are killed too; the resources keep running, and the other nodes may fence this one"
+    );
+    for keeper in daemons {
+        keeper.task.abort();
+        daemon::signal_by_lock(keeper.name, config, kernel::Signal::KILL);
+    }
+}
+
+/// Waits until the other nodes have had to act on the crash. Returns whether the daemons are to start again.
+async fn stay_down(config: &Config, signals: &mut Signals) -> bool {
+    let (grace_ms, turn_ms) = (
+        config.timing.daemon_grace_ms,
+        config.timing.takeover_delay_ms,
+    );
+    // One node of a pair waits for its turn too. The second grace is a margin.
+    let pause = Duration::from_millis(grace_ms.saturating_mul(2).saturating_add(turn_ms));
+    info!(
+        "starting them again in {} s, or after `systole cluster start`",
+        pause.as_secs()
+    );
+    let request = tokio::time::timeout(pause, signals.next()).await;
+    !matches!(request, Ok(SignalRequest::End | SignalRequest::Leave(_)))
 }
 
 /// Moves or stops the resources of this node. Returns whether the daemons should stop: not if the node was told to stay.
@@ -258,6 +326,7 @@ impl Signals {
 
 /// The task that supervises one daemon.
 struct Keeper {
+    name: &'static str,
     end: watch::Sender<bool>,
     task: tokio::task::JoinHandle<()>,
 }
@@ -267,6 +336,7 @@ impl Keeper {
         let (end, ended) = watch::channel(false);
         let task = keep(name, context.clone(), ended, woken.clone());
         Self {
+            name,
             end,
             task: tokio::task::spawn_local(task),
         }
@@ -274,7 +344,9 @@ impl Keeper {
 
     async fn end(self) {
         self.end.send_replace(true);
-        if let Err(error) = self.task.await {
+        if let Err(error) = self.task.await
+            && !error.is_cancelled()
+        {
             warn!("the supervision of a daemon failed: {error}");
         }
     }

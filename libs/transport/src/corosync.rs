@@ -122,6 +122,12 @@ impl Files {
         mirror::is_written_by_hand(&self.conf())
     }
 
+    /// Returns whether the node has these files in place of Corosync, and not beside a real one.
+    #[must_use]
+    pub fn replaces_corosync(&self) -> bool {
+        self.is_written_by_hand() && !mirror::COROSYNC_CONF.owner_is_installed(&self.root)
+    }
+
     /// Reads both files. Looking up host names may take long.
     ///
     /// # Errors
@@ -226,6 +232,22 @@ mod tests {
             Some("/lab/etc/corosync/authkey".into())
         );
         assert_eq!(key("/srv/second-node"), None);
+    }
+
+    #[test]
+    fn a_real_corosync_is_not_replaced() {
+        let root = tempfile::tempdir().unwrap();
+        let (sbin, root) = (root.path().join("usr/sbin"), root.path().into());
+        let files = Files { root };
+        fs::create_dir_all(files.conf().parent().unwrap()).unwrap();
+        fs::create_dir_all(&sbin).unwrap();
+        for file in [files.conf(), files.key(), sbin.join("systole")] {
+            fs::write(file, "").unwrap();
+        }
+        std::os::unix::fs::symlink("systole", sbin.join("corosync")).unwrap();
+        assert!(files.replaces_corosync());
+        fs::rename(sbin.join("systole"), sbin.join("corosync")).unwrap();
+        assert!(!files.replaces_corosync());
     }
 
     #[test]

@@ -81,7 +81,8 @@ impl Mirror<'_> {
             // The package may have put a link there.
             let is_linked = leads_to(&place, &own);
             let is_taken = !is_linked && place.symlink_metadata().is_ok();
-            let is_in_use = is_taken && (self.owner_is_installed() || earlier.exists());
+            let is_in_use =
+                is_taken && (self.owner_is_installed(Path::new("/")) || earlier.exists());
             let may_take = has_the_machine && Path::new(self.directory).is_dir() && !is_in_use;
             if !is_linked && !may_take {
                 return Ok(());
@@ -105,9 +106,9 @@ impl Mirror<'_> {
     }
 
     /// Our own installation has links of these names.
-    fn owner_is_installed(&self) -> bool {
-        ["/usr/sbin", "/usr/local/sbin"].iter().any(|directory| {
-            let program = Path::new(directory).join(self.owner).canonicalize();
+    pub(crate) fn owner_is_installed(&self, root: &Path) -> bool {
+        ["usr/sbin", "usr/local/sbin"].iter().any(|directory| {
+            let program = root.join(directory).join(self.owner).canonicalize();
             program.is_ok_and(|program| !program.ends_with("systole"))
         })
     }

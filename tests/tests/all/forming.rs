@@ -157,6 +157,52 @@ fn a_cluster_forms_only_when_every_listed_node_has_the_key_and_the_same_list() {
 }
 
 #[test]
+#[ignore = "needs a lab"]
+fn what_is_done_to_corosync_and_pacemakerd_is_done_to_the_daemons() {
+    let Some(machines) = Machines::boot("stand-ins") else {
+        return;
+    };
+    let (lab, pair) = (&machines.0, "alpha beta");
+    machines.form(pair);
+    let holds = |test: &str| eventually(test, || lab.sh("beta", test).code == Some(0));
+    let (crmd, supervisor) = ("pgrep -f '^crmd --config'", "pgrep -f '^systole supervise'");
+    let one_of_each = "[ $(pgrep -cx corosync) = 1 ] && [ $(pgrep -cx pacemakerd) = 1 ]";
+    let signal = |kind: &str, names: &str| {
+        holds(one_of_each);
+        lab.on("beta", &format!("kill -{kind} $(pgrep -x '{names}')"));
+    };
+    lab.on("beta", "systole cluster restart");
+    let first = lab.on("beta", crmd);
+
+    let harmless = lab.on("beta", "pgrep -x corosync");
+    signal("USR2", "corosync");
+    holds(&format!("[ ! -e /proc/{} ]", harmless.trim()));
+    signal("STOP", "corosync");
+    holds(&format!("grep -q stopped /proc/$({crmd})/status"));
+    signal("CONT", "corosync");
+    holds(&format!("! grep -q stopped /proc/$({crmd})/status"));
+
+    signal("KILL", "pacemakerd");
+    holds(&format!("! {supervisor} && ! pgrep -x corosync"));
+    machines.start("beta");
+    holds(one_of_each);
+    assert_eq!(lab.on("beta", crmd), first);
+
+    signal("KILL", "corosync|pacemakerd");
+    holds("! pgrep -f '^(crmd|stonithd) --config'");
+    lab.on("beta", "systole cluster start");
+    machines.are_online(pair);
+
+    signal("TERM", "pacemakerd");
+    holds(&format!(
+        "! {supervisor} && ! {crmd} && ! pgrep -x corosync"
+    ));
+    eventually("beta has left", || {
+        machines.status("alpha").text.contains("OFFLINE: [ beta ]")
+    });
+}
+
+#[test]
 fn a_removed_node_stays_out_until_a_member_reloads_a_list_that_has_it() {
     let Some(machines) = Machines::boot("forming") else {
         return;
