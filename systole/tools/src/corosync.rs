@@ -4,6 +4,7 @@
 mod check;
 mod keygen;
 mod keys;
+mod links;
 mod reload;
 
 pub use check::{Check, check};
@@ -50,8 +51,14 @@ pub struct Quorum {
 #[command(name = "corosync-cfgtool", version)]
 pub struct Links {
     /// Show the links and the nodes they reach.
-    #[arg(short = 's', required_unless_present = "reload")]
+    #[arg(short = 's', required_unless_present_any = ["reload", "nodes"])]
     status: bool,
+    /// With -s: show one character for each node, in the order of their ids: n for this one, 3 if it is connected, and 1 if not.
+    #[arg(short = 'b', requires = "status")]
+    brief: bool,
+    /// Show the nodes that this one reaches, with their links.
+    #[arg(short = 'n', conflicts_with_all = ["status", "reload"])]
+    nodes: bool,
     /// Let the nodes in corosync.conf join, also after a node has been removed. Its other settings are not read again.
     #[arg(short = 'R', conflicts_with = "status")]
     reload: bool,
@@ -87,7 +94,9 @@ pub fn cfgtool(args: Vec<OsString>) -> ExitCode {
         Ok(wanted) if wanted.reload => {
             reload::while_forming().unwrap_or_else(|| tell("corosync-cfgtool", reload::reload))
         }
-        Ok(_) => tell("corosync-cfgtool", |cluster| (cluster.links(), exit::OK)),
+        Ok(wanted) => tell("corosync-cfgtool", |cluster| {
+            (links::show(cluster, &wanted), exit::OK)
+        }),
         Err(code) => code,
     }
 }
@@ -210,34 +219,6 @@ impl Cluster {
                 "NR",
                 member.node
             ));
-        }
-        text
-    }
-
-    fn links(&self) -> String {
-        let own = self.id(&self.view.node);
-        let mut text = format!("Local node ID {own}, transport knet\n");
-        let here = self
-            .view
-            .members
-            .iter()
-            .find(|m| *m.node == *self.view.node);
-        let unheard = here.map_or(&[][..], |m| &m.unheard);
-        for (number, address) in here.iter().flat_map(|m| m.addresses.iter().enumerate()) {
-            text.push_str(&format!(
-                "LINK ID {number} udp\n\taddr\t= {address}\n\tstatus:\n"
-            ));
-            for member in &self.view.members {
-                let state = if *member.node == *self.view.node {
-                    "localhost"
-                } else if member.is_here() && !unheard.contains(&member.node.to_string()) {
-                    "connected"
-                } else {
-                    "disconnected"
-                };
-                let id = self.id(&member.node);
-                text.push_str(&format!("\t\tnodeid: {id:>10}:\t{state}\n"));
-            }
         }
         text
     }
