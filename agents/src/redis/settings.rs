@@ -8,15 +8,18 @@ use crate::{call::Call, programs::Owner};
 use std::path::{Path, PathBuf};
 
 /// The usual places of the server, each with its user.
-const SERVERS: [(&str, &str); 2] = [
+const SERVERS: [(&str, &str); 3] = [
     ("/usr/bin/redis-server", "redis"),
     ("/usr/bin/valkey-server", "valkey"),
+    ("/usr/sbin/redis-server", "redis"),
 ];
 /// The usual places of the configuration. The first that exists counts.
-pub const USUAL_CONFIGS: [&str; 3] = [
+pub const USUAL_CONFIGS: [&str; 5] = [
     "/etc/redis.conf",
     "/etc/redis/redis.conf",
     "/etc/valkey/valkey.conf",
+    "/etc/valkey/default.conf",
+    "/etc/redis/default.conf",
 ];
 pub(super) const USUAL_PORT: u16 = 6379;
 
@@ -248,6 +251,8 @@ mod tests {
         assert_eq!(of("redis valkey", "valkey"), SERVERS[1]);
         assert_eq!(of("redis valkey", "redis valkey"), SERVERS[0]);
         assert_eq!(of("valkey", ""), SERVERS[1]);
+        let suses = "/usr/sbin/redis-server";
+        assert_eq!(usual_server(|it| it == suses, |_| true), (suses, "redis"));
         assert_eq!(of("", "valkey").1, "valkey", "the program is elsewhere");
     }
 
