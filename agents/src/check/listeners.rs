@@ -27,13 +27,20 @@ pub(super) fn end(name: &str, port: u16, patience: Duration) {
     }
 }
 
+/// Apache is `apache2` on Debian, `httpd` on Red Hat, and `httpd-prefork` or the like on SUSE.
+fn is_same_server(one: &str, other: &str) -> bool {
+    let is_apache =
+        |name: &str| matches!(name.split('-').next(), Some("apache2" | "httpd" | "httpd2"));
+    one == other || is_apache(one) && is_apache(other)
+}
+
 fn find(name: &str, port: u16) -> Vec<Process> {
     let tables = ["tcp", "tcp6"]
         .map(|file| fs::read_to_string(format!("/proc/net/{file}")).unwrap_or_default());
     let sockets = sockets(&tables.concat(), port);
     let is_meant = |pid: &i32| {
-        let has_name =
-            fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|it| it.trim_end() == name);
+        let has_name = fs::read_to_string(format!("/proc/{pid}/comm"))
+            .is_ok_and(|it| is_same_server(it.trim_end(), name));
         let files = || {
             fs::read_dir(format!("/proc/{pid}/fd"))
                 .into_iter()
@@ -63,6 +70,12 @@ fn sockets(table: &str, port: u16) -> BTreeSet<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn apache_has_another_name_in_each_distribution() {
+        assert!(is_same_server("httpd", "apache2") && is_same_server("httpd-prefork", "apache2"));
+        assert!(!is_same_server("nginx", "apache2"));
+    }
     use std::net::TcpListener;
 
     #[test]

@@ -23,8 +23,12 @@ pub const DEFAULT_OWNER: &str = "postgres";
 /// The first version that can bound a replication slot, and follow another primary without a restart.
 const OLDEST_VERSION: u32 = 13;
 
-/// The folders in which distributions have a version's programs: Debian's, and the PostgreSQL project's for RPM.
-const VERSIONED: [(&str, &str); 2] = [("/usr/lib/postgresql", ""), ("/usr", "pgsql-")];
+/// The folders in which distributions have a version's programs: Debian's, SUSE's, and the PostgreSQL project's for RPM.
+const VERSIONED: [(&str, &str); 3] = [
+    ("/usr/lib/postgresql", ""),
+    ("/usr/lib", "postgresql"),
+    ("/usr", "pgsql-"),
+];
 
 #[derive(Clone, Debug)]
 pub(super) struct Settings {
@@ -234,7 +238,7 @@ pub fn find_pg_ctl(data: &Path) -> Option<PathBuf> {
     let wanted = version(data);
     let fitting = installed
         .filter(|(version, program)| wanted.is_none_or(|w| w == *version) && program.is_file());
-    // Red Hat's and SUSE's own packages have one version at a time.
+    // Red Hat's own packages have one version at a time.
     let only = || Some(PathBuf::from("/usr/bin/pg_ctl")).filter(|program| program.is_file());
     fitting.max().map(|(_, program)| program).or_else(only)
 }

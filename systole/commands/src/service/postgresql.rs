@@ -52,9 +52,13 @@ fn version(pg_ctl: &Path) -> String {
 
 fn usual_data(pg_ctl: &Path) -> PathBuf {
     let version = version(pg_ctl);
-    match pg_ctl.starts_with("/usr/lib/postgresql") {
-        true => format!("/var/lib/postgresql/{version}/main").into(),
-        false => Path::new("/var/lib/pgsql").join(version).join("data"),
+    if pg_ctl.starts_with("/usr/lib/postgresql") {
+        format!("/var/lib/postgresql/{version}/main").into()
+    } else if pg_ctl.starts_with(format!("/usr/lib/postgresql{version}")) {
+        // SUSE's versions share one place.
+        "/var/lib/pgsql/data".into()
+    } else {
+        Path::new("/var/lib/pgsql").join(version).join("data")
     }
 }
 
@@ -68,11 +72,13 @@ mod tests {
             "/usr/lib/postgresql/15/bin",
             "/usr/pgsql-17/bin",
             "/usr/bin",
+            "/usr/lib/postgresql17/bin",
         ];
         let found = programs.map(|folder| usual_data(&Path::new(folder).join("pg_ctl")));
         let expected = [
             "/var/lib/postgresql/15/main",
             "/var/lib/pgsql/17/data",
+            "/var/lib/pgsql/data",
             "/var/lib/pgsql/data",
         ];
         assert_eq!(found, expected.map(PathBuf::from));

@@ -53,7 +53,7 @@ pub(super) struct Wish {
     /// web: run this server through its resource agent, without systemd.
     #[arg(long)]
     pub(super) server: Option<Server>,
-    /// The configuration file of the server [default: Debian's], or libvirt's definition of the virtual machine.
+    /// The configuration file of the server [default: the distribution's], or libvirt's definition of the virtual machine.
     #[arg(long, value_name = "FILE", value_parser = absolute)]
     pub(super) config: Option<String>,
     /// postgresql: the data directory [default: the distribution's].

@@ -55,7 +55,15 @@ impl Maker<'_> {
             .parameter
             .iter()
             .rfind(|(name, _)| name == "pgctl");
-        let layout = Layout::find(self.wish.data.as_deref(), pg_ctl.map(|(_, path)| &**path))?;
+        // On SUSE, earlier releases took this link to the newest version. A service that exists keeps it.
+        let own = self
+            .existing_server()
+            .and_then(|it| crate::configuration::parameter(it, "pgctl"));
+        let kept = own.filter(|own| *own == "/usr/bin/pg_ctl");
+        let layout = Layout::find(
+            self.wish.data.as_deref(),
+            pg_ctl.map(|(_, path)| &**path).or(kept),
+        )?;
         let config = self.wish.config.as_deref().or(layout.config.as_deref());
         let server = |part: Part| {
             part.with("pgctl", &layout.pg_ctl)
