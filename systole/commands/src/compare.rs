@@ -7,6 +7,7 @@ pub(crate) mod findings;
 mod inventory;
 pub(crate) mod legacy;
 mod machine;
+mod rivals;
 mod schedule;
 pub(crate) mod survey;
 mod switch_over;

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
 mod clients;
+mod distributions;
 mod guards;
 mod postgresql;
 mod redis_adoption;

@@ -19,8 +19,27 @@ pub(super) fn warning(what: impl Into<String>, next: impl Into<String>) -> Remar
 
 /// Judges how Redis is set up to write to its disk.
 pub(super) fn redis(persistence: &Persistence) -> Vec<Remark> {
+    let remarks = [redis_in_memory(persistence), redis_unflushed(persistence)];
+    remarks.into_iter().flatten().collect()
+}
+
+/// Some packages of Valkey have `dir ./`, and leave the folder to their unit. The agent starts the server in the folder of its socket.
+fn redis_in_memory(persistence: &Persistence) -> Option<Remark> {
+    let folder = persistence.folder.display().to_string();
+    let name = folder.trim_end_matches('/').strip_prefix("/run/redis")?;
+    (!name.contains('/')).then(|| Remark {
+        fails: persistence.is_logged,
+        what: format!("Redis would keep its data in {folder}, which a boot empties"),
+        next: format!(
+            "put the absolute path of its data into {}, such as 'dir /var/lib/valkey'",
+            persistence.config.display()
+        ),
+    })
+}
+
+fn redis_unflushed(persistence: &Persistence) -> Option<Remark> {
     let lost = match (persistence.is_logged, persistence.is_flushed) {
-        (true, true) => return Vec::new(),
+        (true, true) => return None,
         (true, false) => "a blackout loses the last writes to Redis",
         (false, _) => {
             "a blackout, or a crash while no replica runs, loses all writes to Redis since its last snapshot"
@@ -30,7 +49,7 @@ pub(super) fn redis(persistence: &Persistence) -> Vec<Remark> {
         "unless it is only a cache, put 'appendonly yes' and 'appendfsync always' into {}, and restart the service if it runs",
         persistence.config.display()
     );
-    vec![warning(lost, next)]
+    Some(warning(lost, next))
 }
 
 /// Whether a data file of Redis that begins like this holds any key. Even a server that was never used leaves a snapshot.
@@ -198,7 +217,9 @@ mod tests {
         };
         assert!(with("appendfsync always").contains("last snapshot"));
         assert!(with("appendonly yes").contains("the last writes"));
-        assert_eq!(with("appendonly yes\nappendfsync always"), "");
+        let flushed = "appendonly yes\nappendfsync always";
+        assert_eq!(with(&format!("{flushed}\ndir /var/lib/redis")), "");
+        assert!(with(&format!("{flushed}\ndir ./")).contains("which a boot empties"));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use super::{
     databases::Database,
     durability,
     machine::{self, Unit},
-    survey, switch_over,
+    rivals, survey, switch_over,
 };
 use crate::{
     configuration as config,
@@ -36,15 +36,6 @@ use std::{
 /// sockets, rightly exist only where the resource runs.
 const FILES: [&str; 4] = ["conf", "cfg", "cert", "keyfile"];
 const PROGRAMS: [&str; 6] = ["bin", "ctl", "httpd", "psql", "script", "command"];
-
-/// Agents whose server a distribution also starts as a unit, and that unit. Their configuration is a whole folder.
-const SERVERS: [(&str, &str); 5] = [
-    ("apache", "apache2"),
-    ("nginx", "nginx"),
-    ("pgsql", "postgresql"),
-    ("postgresql", "postgresql"),
-    ("redis", "redis-server"),
-];
 
 /// What one node has of the things that resources need.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -329,12 +320,12 @@ impl Need {
         device.is_some_and(|device| device.starts_with(config::DRBD_DEVICES))
     }
 
-    /// The unit as which a distribution would start the same server.
-    fn rival(&self) -> Option<&'static str> {
-        let known = SERVERS.iter().find(|(kind, _)| *kind == self.kind());
-        known
-            .filter(|_| self.agent.starts_with("ocf:"))
-            .map(|s| s.1)
+    /// The units as which distributions would start the same server. Its configuration is then a whole folder.
+    fn rivals(&self) -> Vec<String> {
+        match self.agent.starts_with("ocf:") {
+            true => rivals::of(self.kind(), |name| self.parameter(name)),
+            false => Vec::new(),
+        }
     }
 
     fn action(&self) -> Action {
@@ -429,12 +420,6 @@ impl Taker {
         for (name, path) in &need.paths {
             self.parameter(need, name, path, true);
         }
-        if need.agent == ocf_agents::redis::AGENT {
-            self.resource(&Need {
-                agent: ocf_agents::redis::INNER_AGENT.to_owned(),
-                ..need.clone()
-            });
-        }
         if need.agent == config::DRBD_AGENT {
             self.folder(need, Path::new("/etc/drbd.d"));
         }
@@ -469,10 +454,8 @@ impl Taker {
                 self.parameter(need, &name, &path, false);
             }
         }
-        if let Some(name) = need.rival()
-            && let Some(unit) = self.ask_systemd(name)
-        {
-            self.not_enabled(name, &unit);
+        for (name, unit) in self.units(need.rivals()) {
+            self.not_enabled(&name, &unit);
         }
     }
 
@@ -506,6 +489,10 @@ impl Taker {
             &Path::new("/etc/default").join(stem),
             false,
         );
+        let of_rpm = Path::new("/etc/sysconfig");
+        if of_rpm.is_dir() {
+            self.path(need, Kind::File, &of_rpm.join(stem), false);
+        }
     }
 
     fn parameter(&mut self, need: &Need, name: &str, path: &Path, required: bool) {
@@ -523,7 +510,7 @@ impl Taker {
     fn configuration(&mut self, need: &Need, file: &Path, required: bool) {
         let is_own = |folder: &&Path| folder.starts_with("/etc") && *folder != Path::new("/etc");
         let folder = file.parent().filter(is_own);
-        match folder.filter(|_| required && need.rival().is_some()) {
+        match folder.filter(|_| required && !need.rivals().is_empty()) {
             Some(folder) => {
                 let name = file.display().to_string();
                 self.note(&need.id, Kind::File, &name, || machine::presence(file))
@@ -609,6 +596,15 @@ impl Taker {
         Unit::of(&self.runner.config().systemctl, unit)
     }
 
+    /// Those of these units that exist, without the aliases of earlier ones.
+    fn units(&self, names: Vec<String>) -> Vec<(String, Unit)> {
+        let (names, mut files) = (names.into_iter(), BTreeSet::new());
+        let units = names.filter_map(|name| self.ask_systemd(&name).map(|unit| (name, unit)));
+        units
+            .filter(|(_, unit)| files.insert(unit.file()))
+            .collect()
+    }
+
     fn not_enabled(&mut self, name: &str, unit: &Unit) {
         if unit.is_enabled() {
             self.remarks.insert(Remark {
@@ -634,10 +630,9 @@ impl Taker {
     }
 
     fn not_running(&mut self, need: &Need) {
-        let name = need.agent.strip_prefix("systemd:").or(need.rival());
-        if let Some(name) = name
-            && self.ask_systemd(name).is_some_and(|unit| unit.is_active())
-        {
+        let own = need.agent.strip_prefix("systemd:");
+        let units = self.units(own.map_or_else(|| need.rivals(), |it| vec![it.to_owned()]));
+        for (name, _) in units.iter().filter(|(_, unit)| unit.is_active()) {
             self.remarks.insert(Remark {
                 fails: false,
                 what: format!(

@@ -262,8 +262,22 @@ impl Unit {
     }
 }
 
-/// The name and version of the Debian package of each file that belongs to one.
+/// The name and version of the package of each file that belongs to one.
 pub(super) fn packages<'p>(files: &[&'p Path]) -> Vec<(&'p Path, String, String)> {
+    match Path::new("/var/lib/dpkg/status").exists() {
+        true => debian_packages(files),
+        false => files.iter().filter_map(|it| rpm_package(it)).collect(),
+    }
+}
+
+fn rpm_package(file: &Path) -> Option<(&Path, String, String)> {
+    let query = ["--query", "--queryformat=%{NAME}\\t%{EVR}\\n", "--file"];
+    let said = output(Command::new("rpm").args(query).arg(file));
+    let (name, version) = said.lines().find_map(|line| line.split_once('\t'))?;
+    Some((file, name.to_owned(), version.to_owned()))
+}
+
+fn debian_packages<'p>(files: &[&'p Path]) -> Vec<(&'p Path, String, String)> {
     let spelled = files.iter().flat_map(|file| spellings(file));
     let owners = output(Command::new("dpkg-query").arg("--search").args(spelled));
     let owners = owners.lines().filter_map(|line| line.split_once(": "));
