@@ -16,7 +16,12 @@ Requires(pre): /usr/sbin/useradd
 Requires(post): systemd
 Requires(preun): systemd
 Requires(postun): coreutils
+# Agents need ip and setpriv. Red Hat has resource-agents, which would bring both, in a repository that is off by default.
+Requires: (iproute or iproute2)
+Requires: util-linux
 Recommends: resource-agents
+Recommends: ipmitool
+Recommends: iputils
 # crmsh and pcs read these.
 Recommends: pacemaker-schemas
 Suggests: fence-agents-all
@@ -30,6 +35,9 @@ Provides: pacemaker-cli = 3.0.2
 Provides: pcmk-cluster-manager = 2.1.5
 Provides: pcmk-cluster-manager = 3.0.2
 Provides: corosync = 3.1.7
+# A package with files of these owners, such as SUSE's crmsh, requires them by these names.
+Provides: user(hacluster)
+Provides: group(haclient)
 # There is no Obsoletes, with which a routine update would replace a running Pacemaker.
 Conflicts: corosync < 99:0
 Conflicts: pacemaker < 99:0

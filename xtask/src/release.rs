@@ -41,6 +41,9 @@ pub struct ReleaseArgs {
     /// Only pack this program `systole`. Neither it nor the sources are checked.
     #[arg(long, conflicts_with_all = ["profile", "sysroot"])]
     program: Option<PathBuf>,
+    /// Build the executable, but neither test nor audit the sources.
+    #[arg(long, conflicts_with = "program")]
+    no_tests: bool,
     /// Revision of the packages, for several packages of one version.
     #[arg(long, default_value_t = 1)]
     revision: u32,
@@ -53,7 +56,9 @@ pub struct ReleaseArgs {
 pub fn release(args: &ReleaseArgs, mut tally: Tally) -> Tally {
     // Those of an earlier run must not vouch for this one. There may be none.
     let _ = fs::remove_file(args.dir.join(CHECKSUMS));
-    let from_sources = audit::PROGRAMS.iter().filter(|_| args.program.is_none());
+    let from_sources = audit::PROGRAMS
+        .iter()
+        .filter(|_| args.program.is_none() && !args.no_tests);
     for program in ["dpkg-deb", "rpmbuild", "rpmlint"]
         .iter()
         .chain(from_sources)
@@ -63,11 +68,14 @@ pub fn release(args: &ReleaseArgs, mut tally: Tally) -> Tally {
     if tally.failed() > 0 {
         return tally;
     }
-    let Some(program) = args
-        .program
-        .clone()
-        .or_else(|| checked_build(args, &mut tally))
-    else {
+    let program = match &args.program {
+        Some(program) => Some(program.clone()),
+        None if args.no_tests => {
+            sysroot(args, &mut tally).and_then(|it| portable(build(&args.profile, &it), &mut tally))
+        }
+        None => checked_build(args, &mut tally),
+    };
+    let Some(program) = program else {
         return tally;
     };
     tally.group("packages");
@@ -113,11 +121,7 @@ fn checked_build(args: &ReleaseArgs, tally: &mut Tally) -> Option<PathBuf> {
     let is_newer =
         last_release::version().is_some_and(|last| numbers(&last) < numbers(dist::VERSION));
     tally.claim("the version is above that of the last release", is_newer);
-    let sysroot = args
-        .sysroot
-        .as_ref()
-        .map_or_else(fetch_sysroot, fs::canonicalize);
-    let sysroot = tally.made("the sysroot", sysroot)?;
+    let sysroot = sysroot(args, tally)?;
     tally.absorb(checks::test(
         Tier::Full,
         &Choice::default(),
@@ -135,6 +139,19 @@ fn checked_build(args: &ReleaseArgs, tally: &mut Tally) -> Option<PathBuf> {
         Ok(audited) => tally.absorb_beside_build(audited),
         Err(_) => tally.fail("the audit ended early"),
     }
+    portable(built, tally)
+}
+
+fn sysroot(args: &ReleaseArgs, tally: &mut Tally) -> Option<PathBuf> {
+    let given = args.sysroot.as_ref();
+    tally.made(
+        "the sysroot",
+        given.map_or_else(fetch_sysroot, fs::canonicalize),
+    )
+}
+
+/// Checks that the executable was built, and runs with the oldest C library.
+fn portable(built: io::Result<PathBuf>, tally: &mut Tally) -> Option<PathBuf> {
     let program = tally.made("the executable", built)?;
     let is_portable = fs::read(&program).is_ok_and(|bytes| deb::libc_minor(&bytes) <= GLIBC_MINOR);
     tally.claim(
