@@ -298,7 +298,7 @@ fn a_quorum_device_becomes_a_witness_where_its_vote_helps() {
         "--witness --address 192.0.2.9",
         "cibadmin --replace",
     ];
-    done.passes(&in_order).hides(&["neither takes over"]);
+    done.passes(&in_order).hides(&["no other takes"]);
     assert!(in_order.map(|it| done.summary.find(it)).is_sorted());
     with(&pair, "unknown").passes(&["--witness --address ITS-ADDRESS"]);
     for (done, reason) in [
@@ -323,10 +323,10 @@ fn a_pair_without_fencing_takes_over_only_if_it_ignores_the_quorum() {
             (CIBS[0], cib),
         ])
     };
-    with("").passes(&["neither takes over"]).hides(&["qdevice"]);
+    with("").passes(&["no other takes"]).hides(&["qdevice"]);
     with(r#"<nvpair id="q" name="no-quorum-policy" value="ignore"/>"#)
-        .passes(&["services run twice"])
-        .hides(&["neither takes over"]);
+        .passes(&["they run twice"])
+        .hides(&["no other takes"]);
 }
 
 #[test]
