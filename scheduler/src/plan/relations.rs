@@ -58,6 +58,8 @@ pub struct Relations {
     second_halves: BTreeSet<u32>,
     /// Those of them whose migration has begun. They do not wait with the rest of their family.
     pub(super) lone_halves: BTreeSet<u32>,
+    /// The monitors and probes of copies that hand over before their slow stops, each with its node.
+    lookouts: BTreeMap<u32, Name>,
     /// The second family waits for all operations of the first.
     followers: BTreeSet<(Family, Family)>,
     /// The second family waits for the operations of the first on the nodes where it changes itself.
@@ -115,6 +117,13 @@ impl Relations {
     #[must_use]
     pub fn actions_of(&self, family: Family) -> &[u32] {
         self.families.get(family.0).map_or(&[], |it| &it.actions)
+    }
+
+    /// The node of a monitor or a probe that does not wait for its clone's stops and monitors on other nodes. Without its monitor, a
+    /// primary would not record which replicas have fallen behind.
+    #[must_use]
+    pub fn node_of_lookout(&self, id: u32) -> Option<&str> {
+        self.lookouts.get(&id).map(|node| &**node)
     }
 
     /// The names of all resources, each with its family.

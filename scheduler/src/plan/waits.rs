@@ -155,7 +155,7 @@ impl Waits {
                 }
                 None => (self.families_on(&work.node, graph), Vec::new()),
             };
-            search.hold(&hit, others, cause);
+            search.hold(&hit, others, (cause, work));
         }
         search.held
     }
@@ -304,10 +304,15 @@ impl<'a> Search<'a> {
     }
 
     /// Holds up all actions of the families that work has `hit`. Other `families` may still complete a migration.
-    fn hold(&mut self, hit: &[Family], mut families: Vec<Family>, cause: usize) {
+    fn hold(&mut self, hit: &[Family], mut families: Vec<Family>, (cause, work): (usize, &Work)) {
         let relations = self.relations;
+        let waits = |id: &u32| {
+            let node = relations.node_of_lookout(*id);
+            !node.is_some_and(|node| work.lets_look_at(node))
+        };
         let hit = BTreeSet::from_iter(hit).into_iter();
-        let mut actions = Vec::from_iter(hit.flat_map(|it| relations.actions_of(*it)).copied());
+        let actions = hit.flat_map(|it| relations.actions_of(*it)).copied();
+        let mut actions = Vec::from_iter(actions.filter(waits));
         loop {
             if let Some(id) = actions.pop() {
                 if let Entry::Vacant(place) = self.held.entry(id) {
@@ -317,7 +322,7 @@ impl<'a> Search<'a> {
                 }
             } else if let Some(family) = families.pop() {
                 if self.families.insert(family) {
-                    let all = relations.actions_of(family).iter();
+                    let all = relations.actions_of(family).iter().copied().filter(waits);
                     actions.extend(all.filter(|id| !relations.lone_halves.contains(id)));
                     families.extend(self.placed_with(family));
                 }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cib::agents::Capability;
+
 use super::{
     Family, Name, Relations, Resource, attributes,
     capacity::Capacity,
@@ -92,6 +94,11 @@ fn add_actions(c: &Cluster, index: &Index, relations: &mut Relations) {
         let Some(rsc) = a.rsc.filter(|it| c.rscs[*it].kind == Kind::Primitive) else {
             continue;
         };
+        let hands_over = |clone| c.instances_have(clone, Capability::HandsOverInDemotion);
+        if a.task == Task::Monitor && c.clone_of(rsc).is_some_and(hands_over) {
+            let name = index.nodes[node].clone();
+            relations.lookouts.insert(number(act), name);
+        }
         let is_left_behind = a.migratable || c.rscs[rsc].dangling_migrations.contains(&node);
         if a.task == Task::MigrateFrom || a.task == Task::Stop && is_left_behind {
             relations.second_halves.insert(number(act));

@@ -125,6 +125,14 @@ impl Work {
         changes.into_iter().flatten().zip(self.nodes())
     }
 
+    /// Whether a copy on a node can be monitored before this has ended.
+    pub(super) fn lets_look_at(&self, node: &str) -> bool {
+        match Task::parse(&self.operation) {
+            Task::Stop | Task::Monitor => self.node != node,
+            _ => self.stage == Stage::Planned && self.announced_change() == Some(Change::Stop),
+        }
+    }
+
     pub(super) fn announced_change(&self) -> Option<Change> {
         Change::of(Task::parse(self.announced.as_deref()?))
     }

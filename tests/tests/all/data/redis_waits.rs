@@ -24,8 +24,9 @@ fn a_successor_does_not_wait_for_a_snapshot_and_the_only_copy_not_for_a_timer() 
     cluster.run(&format!("crm_standby -N {first} -v on"));
     WAIT.until("the address has moved", || site.primary() != first);
     assert_eq!(redis.count(), 100);
-    // The new primary keeps its record during that stop.
+    // The new primary keeps its record during that stop, even after its monitor has been cancelled.
     let second = site.primary();
+    cluster.on(second, "crm_resource --refresh");
     let third = NODES.into_iter().find(|it| ![first, second].contains(it));
     let (third, status) = (third.unwrap(), || site.status(second));
     let is_recorded = || {

@@ -95,7 +95,13 @@ impl Planner {
         ensure(holds, "a change during a calculation leads to another one")?;
         let mut owners = BTreeMap::new();
         let holds = self.transitions.iter().all(|t| {
-            let mut resources = t.under_way().filter(|a| a.operation != "notify");
+            let is_lookout = |id| {
+                t.relations()
+                    .is_some_and(|it| it.node_of_lookout(id).is_some())
+            };
+            let mut resources = t
+                .under_way()
+                .filter(|a| a.operation != "notify" && !is_lookout(a.id));
             resources.all(|action| {
                 let name = action.resource.as_ref().map(|it| &it.id);
                 name.is_none_or(|name| *owners.entry(name).or_insert(t.id) == t.id)
