@@ -10,6 +10,7 @@ use cib::{
 };
 use crmd_core::{
     electorate::Rules,
+    level::Level,
     unfenced::{Choice, Stakes, Terms, Times},
     view::NodeView,
     what_if,
@@ -22,6 +23,8 @@ use std::collections::BTreeSet;
 
 /// About what an election, the probe of the lost host and the start of an address add to the wait.
 const STEPS_MS: u64 = 1_000;
+/// An advised limit leaves a node that is cut off this long for its stops.
+const LEAST_FOR_STOPS_MS: u64 = 5_000;
 
 /// What happens to the services of a node that loses its power.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,7 +72,8 @@ pub fn of_cluster(
 ) -> Option<Forecast> {
     let options = Some(Options::of(cib, now_s)).filter(|it| !it.fencing)?;
     let members = Vec::from_iter(live.members.iter().filter(|it| !it.is_remote()));
-    if members.iter().filter(|it| !it.witness).count() < 2 {
+    let nodes = view.nodes.iter();
+    if nodes.filter(|it| it.online && !it.standby).count() < 2 {
         return None;
     }
     // An earlier release tells nothing, and knows no choice.
@@ -84,7 +88,29 @@ pub fn of_cluster(
         stops_ms: rules.stops_ms(),
         options,
     };
-    Some(scene.forecast())
+    let mut forecast = scene.forecast();
+    if live.level() < Level::SIX && forecast.next.contains("-n takeover-") {
+        forecast.next = format!("once all nodes are upgraded, {}", forecast.next);
+    }
+    Some(forecast)
+}
+
+/// Returns the note on a node of a pair whose services the other has taken over without a proof.
+pub(crate) fn unproven(live: &NodeView, rules: Rules) -> Option<Problem> {
+    rules
+        .unfenced
+        .filter(|it| it.pair_goes_on && live.quorate)?;
+    let mut members = live.members.iter();
+    let lost = members.find(|it| it.state == "lost" && it.waits.is_none())?;
+    let node = &lost.node;
+    Some(problem(
+        format!(
+            "Nothing has proven that {node} is off. If it is only cut off, the services run twice now."
+        ),
+        format!(
+            "bring it back; or, if you have seen that it is off: stonith_admin --confirm {node}"
+        ),
+    ))
 }
 
 /// Returns the forecast for a new cluster with default settings, given the document in which its resources run.
@@ -188,6 +214,9 @@ impl Scene<'_> {
         };
         let is_cut_short = terms.is_brief() || terms.limit_ms().is_some();
         let mut text = match is_cut_short {
+            true if wait_ms(0) <= self.times.quiet_ms => {
+                "If it is only cut off, it may not even have begun to stop them by then, so they run twice."
+            }
             true => "If it is only cut off and has not stopped them by then, they run twice.",
             false => "That is how long its stops may take.",
         }
@@ -205,10 +234,16 @@ impl Scene<'_> {
         }
         let next = match terms.limit_ms() {
             Some(_) => format!("to lift the limit: crm_attribute -n {name} -D"),
-            None => format!(
-                "to wait less, at the risk that slower stops overlap with the starts: crm_attribute -n {name} -v {}s",
-                (wait_ms(0) / 2_000).clamp(1, 30)
-            ),
+            None => {
+                let least_s = (self.times.quiet_ms + LEAST_FOR_STOPS_MS) / 1_000;
+                let limit_s = (wait_ms(0) / 2_000).min(30).max(least_s);
+                let data = self.stakes.with_data.first();
+                let harm = data.map(|it| format!(" and destroy the data of {it}"));
+                format!(
+                    "to wait less, at the risk that slower stops overlap with the starts{}: crm_attribute -n {name} -v {limit_s}s",
+                    harm.unwrap_or_default()
+                )
+            }
         };
         after(wait_ms(0), &text, next)
     }
@@ -318,6 +353,20 @@ mod tests {
             (3, ADDRESS, TWO_NODE, Some(31), "they run twice"),
             (3, UNIT, TWO_NODE, Some(31), "would harm data of r"),
             (3, DISK, TWO_NODE, Some(111), "its stops may take"),
+            (
+                3,
+                DISK,
+                "stall-tolerance=30s",
+                Some(135),
+                "data of r: crm_attribute -n takeover-wait-limit -v 39s",
+            ),
+            (
+                3,
+                DISK,
+                "takeover-wait-limit=9s",
+                Some(10),
+                "not even have begun",
+            ),
             (3, DISK, limited, Some(16), "destroy the data of r"),
             (3, ADDRESS, "no-quorum-policy=freeze", None, "freeze"),
             (3, ADDRESS, "no-quorum-policy=ignore", Some(8), "ignore"),

@@ -59,7 +59,7 @@ pub struct Times {
     /// After so much silence, a node is lost.
     pub loss_ms: u64,
     /// A node that is cut off begins its stops after this time at the latest.
-    pub(crate) quiet_ms: u64,
+    pub quiet_ms: u64,
     pub(crate) stop_budget_ms: u64,
 }
 

@@ -58,6 +58,10 @@ fn with(resource: &str) -> Request {
 
 /// Loses b. Returns the seconds until its resources count as stopped, unless that takes more than two minutes.
 fn takeover_s(mut stage: Stage) -> Option<u64> {
+    loses_b(&mut stage)
+}
+
+fn loses_b(stage: &mut Stage) -> Option<u64> {
     stage.stalls = stage.node.replicated().members.len() == 2;
     stage.heard.remove("b");
     if stage.stalls {
@@ -157,4 +161,29 @@ fn one_of_a_pair_that_has_booted_waits_for_the_other() {
         life: life(1, "before"),
     });
     assert_eq!(takeover_s(stage), None);
+}
+
+#[test]
+fn a_host_whose_daemon_has_hung_is_not_forgotten_when_it_falls_silent() {
+    let mut stage = b_serves(false, vec![option(CHOICE, "majority")]);
+    stage.finding = Some(HostFinding::DaemonBack);
+    assert_eq!(loses_b(&mut stage), None);
+    stage.finding = Some(HostFinding::Silent);
+    assert_eq!(takeover_s(stage), None);
+}
+
+#[test]
+fn one_of_a_pair_takes_no_data_until_the_other_is_known_to_be_off() {
+    let mut stage = b_serves(true, vec![option(CHOICE, "two-node")]);
+    assert!(loses_b(&mut stage).is_some());
+    let has_disk = |stage: &mut Stage| {
+        stage.ask(with(DISK));
+        stage.pass(1_000);
+        stage.node.replicated().cib.find_id("disk").is_some()
+    };
+    assert!(!has_disk(&mut stage));
+    let (target, origin) = ("b".into(), "root".to_owned());
+    stage.ask(Request::ConfirmDown { target, origin });
+    stage.pass(2_000);
+    assert!(has_disk(&mut stage));
 }

@@ -298,6 +298,7 @@ impl Lead<'_> {
             });
         }
         let obstacle = self.local.facts.quorum().obstacle_to_switch(cib, &new);
+        let obstacle = obstacle.or_else(|| self.local.facts.objection_to_data(&new));
         if let Some(text) = obstacle.or_else(|| self.objection_to_connections(cib, &new)) {
             return Err(Refusal {
                 kind: RefusalKind::Invalid,

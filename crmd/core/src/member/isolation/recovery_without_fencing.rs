@@ -238,7 +238,7 @@ impl Facts {
             Some(WithoutQuorum::RunsOn) => return Fate::RunsOn,
         };
         let heard_ms = self.membership.peer(node).map_or(0, |p| p.heard_ms);
-        if self.pair_goes_on() {
+        if self.pair_goes_on() || self.has_given_up(node) {
             // The other node stops nothing, so there is nothing to wait for.
             return Fate::StopsBy(heard_ms);
         }

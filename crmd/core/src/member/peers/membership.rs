@@ -460,7 +460,9 @@ impl Membership {
         let grace_ms = self.settings.daemon_grace_ms;
         let peer = self.peers.get_mut(node)?;
         peer.host = Some(finding);
-        peer.unattended |= finding == HostFinding::HostLives;
+        // The port of a daemon that hangs still accepts connections.
+        let hangs = finding == HostFinding::DaemonBack && matches!(peer.reach, Reach::Lost { .. });
+        peer.unattended |= finding == HostFinding::HostLives || hangs;
         if peer.closed_ms.take().is_none() {
             if finding == HostFinding::HostLives && peer.reach == Reach::Up {
                 self.link_closed(now_ms, node, out);
