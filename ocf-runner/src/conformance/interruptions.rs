@@ -86,6 +86,7 @@ impl Trial<'_> {
         sleep(DYING).await;
         let found = self.call("monitor").await;
         match effective_code(found.rc) {
+            0 if self.runs_again(&before).await => self.passed(check),
             0 => self.failed(
                 check,
                 "a crashed service stays down, and the cluster shows it as running",
@@ -115,6 +116,13 @@ impl Trial<'_> {
         .await;
         self.clear(&before).await;
         processes.len()
+    }
+
+    /// Whether the killed service has been started again, as some monitors do with a helper. Their success is then true.
+    pub(super) async fn runs_again(&self, before: &Snapshot) -> bool {
+        sleep(DYING).await;
+        let now = CommandLine::of_all(&self.snapshot().new_processes(before));
+        self.usual.first().is_some_and(|main| now.contains(main))
     }
 
     /// The service crashes, but the processes that it has started go on.

@@ -79,7 +79,7 @@ impl Snapshot {
 }
 
 /// What a process runs.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct CommandLine {
     executable: Option<PathBuf>,
     words: Vec<String>,

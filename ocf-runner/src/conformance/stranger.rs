@@ -53,9 +53,10 @@ impl Trial<'_> {
     ) -> io::Result<Vec<String>> {
         let mut seen = Vec::new();
         let stranger = self.crash_for_stranger(files, before).await?;
-        let probe = self.run(&self.action("probe")).await;
-        if probe.status == Status::Done && matches!(effective_code(probe.rc), 0 | 8) {
-            seen.push(answer("probe", &probe));
+        let found = self.run(&self.action("monitor")).await;
+        let is_found = found.status == Status::Done && matches!(effective_code(found.rc), 0 | 8);
+        if is_found && !self.runs_again(before).await {
+            seen.push(answer("monitor", &found));
         }
         let start = self.run(&self.action("start")).await;
         sleep(DYING).await;
@@ -65,7 +66,7 @@ impl Trial<'_> {
             seen.push("start succeeds without starting anything".to_owned());
         }
         if stranger.has_ended() {
-            seen.push("probe or start kills the other process".to_owned());
+            seen.push("monitor or start kills the other process".to_owned());
         }
         drop(stranger);
 

@@ -81,9 +81,9 @@ fn a_monitor_that_passes_a_frozen_server_is_found() {
     assert_eq!(found, ["a monitor notices that the server is frozen"]);
 }
 
-/// These two leave a process running, and need nothing but this program.
+/// These leave a process running, and need nothing but this program.
 #[test]
-#[ignore = "slow: runs all checks on two servers"]
+#[ignore = "slow: runs all checks on three servers"]
 fn our_servers_get_no_warning() {
     let dir = TempDir::new().unwrap();
     let locks = format!("dir={}", dir.path().display());
@@ -92,6 +92,7 @@ fn our_servers_get_no_warning() {
     for (agent, parameters) in [
         ("Audited", &["-p", &locks][..]),
         ("job", &["-p", "command=/bin/true", "-p", "every_s=3600"]),
+        ("notify", &["-p", "service=web"]),
     ] {
         let more = [parameters, &["--agents", &ours, "--name", &name]].concat();
         let agent = format!("ocf:systole:{agent}");
