@@ -71,7 +71,7 @@ enum Verb {
         /// Boot the nodes only, without creating a cluster.
         #[arg(long)]
         bare: bool,
-        /// Rehearse this configuration, on its nodes if it names any. Stand-ins replace its agents and fence devices.
+        /// Rehearse this configuration, on its nodes if it names any. Dummies replace its agents and fence devices.
         #[arg(long, value_name = "FILE", conflicts_with = "bare")]
         cib: Option<PathBuf>,
     },

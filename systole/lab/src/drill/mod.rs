@@ -379,7 +379,7 @@ struct Command {
     /// The fault to inject [default with --cib: node-crash --each-node].
     #[arg(value_name = "DRILL", required_unless_present = "cib")]
     fault: Option<Drill>,
-    /// Rehearse this configuration, on its nodes if it names any. Stand-ins replace its agents and fence devices.
+    /// Rehearse this configuration, on its nodes if it names any. Dummies replace its agents and fence devices.
     #[arg(long, value_name = "FILE", conflicts_with = "lab")]
     cib: Option<PathBuf>,
     /// Lose each node in turn, and show what survives.
