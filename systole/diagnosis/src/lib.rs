@@ -22,7 +22,6 @@ pub mod rolling;
 pub mod routes;
 mod settled_state;
 pub mod status;
-pub mod takeover;
 pub mod triggers;
 pub mod verification;
 pub mod view;

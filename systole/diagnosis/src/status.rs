@@ -32,6 +32,7 @@ mod routes;
 mod services;
 mod split_address;
 mod staleness;
+pub mod takeover;
 mod votes;
 pub mod watchdogs;
 
@@ -753,13 +754,13 @@ impl Answer {
         let policy = view.summary.options.no_quorum_policy;
         let forecast = live.filter(|_| loss.as_ref().is_some_and(Loss::invites_forecast));
         let forecast =
-            forecast.and_then(|live| crate::takeover::of_cluster(cib, view, live, rules?, now_s));
+            forecast.and_then(|live| takeover::of_cluster(cib, view, live, rules?, now_s));
         let is_told = is_paused || (is_weakness_told || forecast.is_some()) && pair.is_some();
         let mut notes = loss
             .as_ref()
             .map_or_else(Vec::new, |l| l.notes(policy, is_told, &fencing.unproven));
-        notes.extend(forecast.map(crate::takeover::Forecast::note));
-        notes.extend(live.and_then(|live| crate::takeover::unproven(live, rules?)));
+        notes.extend(forecast.map(takeover::Forecast::note));
+        notes.extend(live.and_then(|live| takeover::unproven(live, rules?)));
         notes.splice(..0, copies::risks(cib));
         // A file does not say who votes, and knows no witness.
         let rooms = match live.is_some() && cluster.quorum && !is_limited {

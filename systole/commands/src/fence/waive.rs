@@ -8,8 +8,7 @@ use cib::{
 use clap::Args;
 use client::{Failure, exit, source::Source, time};
 use diagnosis::{
-    status::{self, Now},
-    takeover,
+    status::{self, Now, takeover},
     waiver::{PROPERTY, Waiver},
 };
 use scheduler::view::View;

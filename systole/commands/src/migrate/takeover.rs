@@ -47,7 +47,8 @@ impl Old {
         (nodes, has_witness): (usize, bool),
         now_s: i64,
     ) -> Vec<String> {
-        let Some(new) = diagnosis::takeover::of_document(started, has_witness, now_s) else {
+        let Some(new) = diagnosis::status::takeover::of_document(started, has_witness, now_s)
+        else {
             return Vec::new();
         };
         let ignores = Options::of(started, now_s).no_quorum == NoQuorum::Ignore;

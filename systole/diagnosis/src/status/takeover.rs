@@ -1,6 +1,6 @@
 //! The forecast for a cluster without fencing: how soon another node serves if one is lost, and the command that changes that.
 
-use crate::status::{Problem, problem};
+use super::problems::{Problem, problem};
 use cib::{
     Element,
     options::cluster::{
@@ -96,7 +96,7 @@ pub fn of_cluster(
 }
 
 /// Returns the note on a node of a pair whose services the other has taken over without a proof.
-pub(crate) fn unproven(live: &NodeView, rules: Rules) -> Option<Problem> {
+pub(super) fn unproven(live: &NodeView, rules: Rules) -> Option<Problem> {
     rules
         .unfenced
         .filter(|it| it.pair_goes_on && live.quorate)?;
