@@ -119,7 +119,7 @@ impl Route<'_> {
             if outcome.has_ordered || course.problem.is_empty() {
                 course.problem.clone_from(&problem);
             }
-            let fallback = course.record_after_failure(before);
+            let fallback = course.record_after_failure(before, self.notes.me());
             let wait = outcome.retry_ms.map(|ms| match ms {
                 0 => pause,
                 ms => Duration::from_millis(ms),
@@ -229,12 +229,14 @@ impl Course {
     }
 
     /// The record if the start ends now. `None`: the address may have moved, so the note of this node's order has to stay.
-    fn record_after_failure(&self, before: &Record) -> Option<Record> {
+    fn record_after_failure(&self, before: &Record, me: &str) -> Option<Record> {
+        // What has become of an earlier order of this node, its daemon knows.
+        let is_own = before.order.as_ref().is_some_and(|(node, _)| node == me);
         let mut record = before.clone();
         match (&self.server, &before.server) {
             _ if self.is_open => return None,
             (Some(seen), Some(known)) if seen != known => return None,
-            (Some(_), Some(_)) if !is_recent(before) => record.order = None,
+            (Some(_), Some(_)) if is_own || !is_recent(before) => record.order = None,
             _ => {}
         }
         Some(record)
@@ -284,7 +286,7 @@ mod tests {
                 (outcome.server, outcome.is_open) = (server.map(str::to_owned), *is_open);
                 course.add(&outcome);
             }
-            let record = course.record_after_failure(&Record::read(before));
+            let record = course.record_after_failure(&Record::read(before), "c");
             record.map(|it| it.to_string())
         };
         let (unmoved, sure) = ((Some("192.0.2.1"), false), Some(SURE.to_owned()));
@@ -293,6 +295,9 @@ mod tests {
         assert_eq!(after(SURE, &[(None, true), unmoved]), sure);
         assert_eq!(after(SURE, &[(Some("192.0.2.9"), false)]), None);
         assert_eq!(after(&doubtful, &[unmoved]), sure);
+        let recent = |node| format!("{SURE} ordered-by={node} at={}", time::now_s());
+        assert_eq!(after(&recent("c"), &[unmoved]), sure);
+        assert_ne!(after(&recent("b"), &[unmoved]), sure);
         assert_eq!(after(&doubtful, &[(None, false)]), Some(doubtful.clone()));
     }
 }

@@ -58,6 +58,8 @@ pub(super) struct Watched {
     pub(super) open_until: Option<Instant>,
     /// Robot has accepted that order.
     pub(super) is_under_way: bool,
+    /// Robot has answered an order with an error of its own, and the address has not arrived since.
+    pub(super) has_erred: bool,
     /// Held during an attempt to route it. The addresses of a subnet need only one order.
     pub(super) switching: Arc<tokio::sync::Mutex<()>>,
 }

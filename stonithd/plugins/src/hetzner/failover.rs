@@ -25,7 +25,7 @@ use tokio::time::{sleep, timeout};
 const FRESH: Duration = Duration::from_secs(5 * 60);
 /// For this long after a start, the order of a node that has died meanwhile may still take the address away.
 const UNSETTLED: Duration = Duration::from_secs(UNSETTLED_S.unsigned_abs());
-/// How long an answer from that time is reused.
+/// How long an answer from that time is reused, and any for a person.
 const FRESH_WHILE_UNSETTLED: Duration = Duration::from_secs(10);
 /// Time-out of an order, which leaves time for another if its connection has died.
 const ORDER_MS: u64 = 120_000;
@@ -74,6 +74,10 @@ impl Failover<'_> {
     pub(super) async fn lead(&self, route: &Route) -> Result<String, String> {
         let mut attempt = Attempt::new(route.address, route.to, Purpose::Routine);
         let Some(to) = route.to else {
+            if self.share(|it| it.before_query_ms(Purpose::Routine)) == 0 {
+                let is_old = |(_, at): &mut (String, Instant)| at.elapsed() > FRESH_WHILE_UNSETTLED;
+                self.watched(subnet(route.address), |it| it.seen.take_if(is_old));
+            }
             return self.attempt(&attempt).await.result();
         };
         attempt.purpose = Purpose::Person;
@@ -186,7 +190,13 @@ impl Failover<'_> {
                 self.watched(name, |it| match &*problem.code {
                     FAILED => it.open_until = before.max(Some(Instant::now())),
                     LOCKED => {}
-                    _ if problem.leaves_open() => {}
+                    "" if problem.leaves_open() => {}
+                    // If the first of these orders were under way, Robot would have called the address locked.
+                    _ if problem.leaves_open() => {
+                        if std::mem::replace(&mut it.has_erred, true) {
+                            it.open_until = Some(Instant::now());
+                        }
+                    }
                     _ => it.open_until = before,
                 });
                 self.refused(attempt, to, &problem, seen)
@@ -229,7 +239,7 @@ impl Failover<'_> {
         let name = self.name_of(address);
         self.watched(name, |it| {
             it.seen = Some((to.to_string(), Instant::now()));
-            (it.open_until, it.is_under_way) = (None, false);
+            (it.open_until, it.is_under_way, it.has_erred) = (None, false, false);
         });
         self.share(|it| it.settle(name));
         self.accounts.store();

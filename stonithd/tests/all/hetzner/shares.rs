@@ -170,3 +170,19 @@ async fn one_query_serves_the_monitors_of_nine_addresses() {
         ["GET /failover/203.0.113.1", "GET /failover"]
     );
 }
+
+#[tokio::test]
+async fn a_second_error_shows_that_no_order_is_under_way() {
+    let service = StandIn::start();
+    let (device, order) = (
+        Device::robot(&service),
+        attempt("203.0.113.7", "192.0.2.2", Purpose::Person),
+    );
+    let unmoved = (200, entry("203.0.113.7", "255.255.255.255", "192.0.2.1"));
+    for stays_open in [true, false] {
+        service.state().next = [unmoved.clone(), refusal(500, "INTERNAL_ERROR")].into();
+        assert!(device.attempt(&order).await.has_ordered);
+        let look = attempt("203.0.113.7", "", Purpose::Change);
+        assert_eq!(device.attempt(&look).await.is_open, stays_open);
+    }
+}
