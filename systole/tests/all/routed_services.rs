@@ -205,6 +205,37 @@ fn a_server_returns_to_its_traffic_if_the_switch_fails() {
 }
 
 #[test]
+fn the_options_of_a_service_reach_its_route() {
+    let place = with_devices(&["robot"]);
+    place.expect(&format!("{ADD} --unit nginx"), 0, "");
+    place.settle();
+    let route = |words| {
+        let query = r#"cibadmin -Q --xpath //primitive[@id="site-route"]"#;
+        place.expect(query, 0, "").contains(words)
+    };
+    let set = "service set site --meta maintenance=true --op start.timeout=7min";
+    place.expect(set, 0, "");
+    assert!(route("maintenance") && route("7min"));
+    place.expect("service set site --unset-meta maintenance", 0, "");
+    assert!(!route("maintenance"));
+    place.expect("service stop site", 0, "site-route");
+    assert!(!route("Stopped"));
+}
+
+#[test]
+fn a_route_is_switched_only_after_the_promotion() {
+    for template in ["redis", "postgresql"] {
+        let place = with_devices(&["robot"]);
+        place.expect(&format!("{ADD} --template {template} --force"), 0, "");
+        let orders = place
+            .cib()
+            .matches(r#"id="site-route-after-promote-site"#)
+            .count();
+        assert_eq!(orders, 1, "{template}");
+    }
+}
+
+#[test]
 fn no_route_waits_for_another() {
     for rest in ["--unit nginx", "--unit nginx --clone"] {
         let place = with_devices(&["robot"]);

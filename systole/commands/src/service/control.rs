@@ -74,7 +74,12 @@ impl Switch {
             document = source.document()?;
         }
         let role = if starts { "Started" } else { "Stopped" };
-        let steps = subject.ids.iter().map(|id| set_role(id, role));
+        // A route stops with its group, so that any tool can start both again.
+        let configuration = document.child("configuration").filter(|_| !starts);
+        let following = configuration.map(|it| routes::detached(it, &self.name));
+        let following = following.unwrap_or_default();
+        let ids = subject.ids.iter().filter(|id| !following.contains(id));
+        let steps = ids.map(|id| set_role(id, role));
         let goal = |view: &View| match starts {
             true => subject.has_started(view),
             false => subject.has_stopped(view).into(),

@@ -12,6 +12,7 @@ use crate::{
 use cib::{
     Element,
     options::{
+        clone::PROMOTABLE,
         group::ORDERED,
         resource::{FAILURE_TIMEOUT, IS_MANAGED, MAINTENANCE, TARGET_ROLE},
     },
@@ -84,6 +85,11 @@ pub(super) fn follow(configuration: &mut Element, name: &str) -> Result<bool, Fa
                     require(configuration, order((servers, "start"), (id, "start")))
                 }
                 ("group", None) if ends_group(top, id) => detach(configuration, top, id)?,
+                // Otherwise the promotion would wait for the switch, and for an API that is down.
+                ("primitive", None) if is_replicated(&before, name) => {
+                    let after = order((name, "promote"), (id, "start"));
+                    require(configuration, after.with_attr("symmetrical", "false"));
+                }
                 _ => {}
             }
         }
@@ -92,6 +98,48 @@ pub(super) fn follow(configuration: &mut Element, name: &str) -> Result<bool, Fa
         }
     }
     Ok(has_route)
+}
+
+fn is_replicated(configuration: &Element, name: &str) -> bool {
+    let main = configuration
+        .child("resources")
+        .and_then(|it| it.find_id(name));
+    main.and_then(|it| config::meta(it, PROMOTABLE.name)) == Some("true")
+}
+
+/// Returns the routes that have left the group with this name. They still follow it.
+pub(super) fn detached(configuration: &Element, name: &str) -> Vec<String> {
+    let tops = || {
+        configuration
+            .children_named("resources")
+            .flat_map(Element::children)
+    };
+    let is_group = tops().any(|it| it.name() == "group" && it.id() == Some(name));
+    let own = tops().filter(|it| {
+        is_group && outline::agent(it) == ROUTE_AGENT && config::meta(it, SERVICE) == Some(name)
+    });
+    own.filter_map(Element::id).map(str::to_owned).collect()
+}
+
+/// Gives those routes what has changed since the configuration `before` among the options that they would inherit in the group.
+///
+/// # Errors
+/// The meta attributes of a route depend on a rule.
+pub(super) fn pass_on(
+    before: &Element,
+    configuration: &mut Element,
+    name: &str,
+) -> Result<(), Failure> {
+    for option in INHERITED {
+        let [old, new] = [before, &*configuration].map(|it| {
+            let group = it.child("resources")?.find_id(name)?;
+            config::meta(group, option).map(str::to_owned)
+        });
+        for id in detached(configuration, name).iter().filter(|_| old != new) {
+            settings::put(configuration, id, META, option, new.as_deref())?;
+        }
+    }
+    Ok(())
 }
 
 /// Whether a route comes after all addresses and servers of its group, as the templates put it.

@@ -212,10 +212,15 @@ impl Set {
             ));
             settings::put(configuration, &part.id, PARAMETERS, name, value)?;
         }
+        let before = configuration.clone();
         for name in &self.unset_meta {
             settings::put(configuration, &self.name, META, name, None)?;
         }
         self.settings.apply(configuration, &self.name)?;
+        routes::pass_on(&before, configuration, &self.name)?;
+        for route in routes::detached(configuration, &self.name) {
+            self.settings.apply_to_operations(configuration, &route)?;
+        }
         self.relate(configuration, view)?;
         if self.reset_connections && !connections::apply(configuration, &self.name)? {
             return Err(Failure::usage(format!(

@@ -28,6 +28,15 @@ impl Settings {
         for (name, value) in &self.meta {
             put(configuration, id, META, name, Some(value))?;
         }
+        self.apply_to_operations(configuration, id)
+    }
+
+    /// The same without the meta attributes.
+    pub(super) fn apply_to_operations(
+        &self,
+        configuration: &mut Element,
+        id: &str,
+    ) -> Result<(), Failure> {
         for primitive in primitives(configuration, id) {
             self.op
                 .iter()
