@@ -21,6 +21,9 @@ use transport::{config::Config, members::List};
 /// Variants that the last release cannot decode. Each may be proposed or sent only once the cluster's feature level
 /// allows it (`crmd_core::level`), or in a new field, which that release skips.
 const BEHIND_A_LEVEL: &[Variant] = &[
+    ("Choice", "majority"),
+    ("Choice", "two-node"),
+    ("Choice", "wait"),
     ("Confirmation", "access-restored"),
     ("Confirmation", "acknowledged"),
     ("Confirmation", "acknowledged-trusted"),

@@ -6,7 +6,7 @@ mod stakes;
 pub use stakes::{Holding, Stakes, WAIVER, waived};
 
 use crate::settings::Settings;
-use cib::options::cluster::{TAKEOVER_WAIT_LIMIT, TAKEOVER_WITHOUT_FENCING};
+use cib::options::cluster;
 use scheduler::{NoQuorum, Options};
 use serde::{Deserialize, Serialize};
 
@@ -32,7 +32,7 @@ impl Choice {
     /// Reads a value of the option.
     #[must_use]
     pub fn named(text: &str) -> Option<Self> {
-        let word = TAKEOVER_WITHOUT_FENCING.kind.word(text)?;
+        let word = cluster::TAKEOVER_WITHOUT_FENCING.kind.word(text)?;
         let mut all = [Self::Wait, Self::Majority, Self::TwoNode].into_iter();
         all.find(|it| it.word() == word)
     }
@@ -130,7 +130,7 @@ impl<'a> Terms<'a> {
     /// The value of `takeover-wait-limit`, if it sets one.
     #[must_use]
     pub fn limit_ms(self) -> Option<u64> {
-        Some(TAKEOVER_WAIT_LIMIT.exact_ms(self.options.values())).filter(|ms| *ms > 0)
+        Some(cluster::TAKEOVER_WAIT_LIMIT.exact_ms(self.options.values())).filter(|ms| *ms > 0)
     }
 
     /// How long after its last answer a majority takes over from a node. That may need `stops_ms` for its stops, and may have begun
