@@ -60,8 +60,8 @@ jobs:
       # A job's own container cannot boot systemd.
       - name: Boot AlmaLinux
         run: >
-          docker run --detach --name node --hostname node --privileged --volume "$PWD:/work:ro"
+          docker run --detach --name node --hostname node --privileged --volume "$PWD:/src:ro"
           almalinux/${{ matrix.release }}-init
-      - run: docker exec node /work/packaging/rpm/try-on-almalinux /work/packages
+      - run: docker exec node /src/packaging/rpm/try-on-almalinux /src/packages
       - if: failure()
         run: docker exec node journalctl --no-pager --lines 200
