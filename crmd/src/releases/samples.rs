@@ -20,28 +20,7 @@ use transport::{config::Config, members::List};
 
 /// Variants that the last release cannot decode. Each may be proposed or sent only once the cluster's feature level
 /// allows it (`crmd_core::level`), or in a new field, which that release skips.
-const BEHIND_A_LEVEL: &[Variant] = &[
-    ("Choice", "majority"),
-    ("Choice", "two-node"),
-    ("Choice", "wait"),
-    ("Confirmation", "access-restored"),
-    ("Confirmation", "acknowledged"),
-    ("Confirmation", "acknowledged-trusted"),
-    ("Confirmation", "asked"),
-    ("Confirmation", "cut-off"),
-    ("Confirmation", "human"),
-    ("Confirmation", "new-life"),
-    ("Confirmation", "reported-by-agent"),
-    ("Confirmation", "verified-off"),
-    ("Confirmation", "watchdog-elapsed"),
-    ("Entry", "RebootEnded"),
-    ("Entry", "RebootOpened"),
-    ("Entry", "TakeoverForgotten"),
-    ("Request", "Depart"),
-    ("Request", "LeftOff"),
-    ("Request", "ReportLeftOff"),
-    ("Response", "LeftOff"),
-];
+const BEHIND_A_LEVEL: &[Variant] = &[];
 
 /// A type that is stored or sent.
 struct Kind {
