@@ -331,7 +331,7 @@ options! {
     STOP_ORPHAN_ACTIONS = "stop-orphan-actions" or "cancel-removed-actions", Boolean, "true": "Whether operations that were removed from the configuration are cancelled";
     STOP_ORPHAN_RESOURCES = "stop-orphan-resources" or "stop-removed-resources", Boolean, "true": "Whether resources that were removed from the configuration are stopped";
     SYMMETRIC_CLUSTER = "symmetric-cluster", Boolean, "true": "Whether resources may run anywhere unless a constraint forbids it";
-    TAKEOVER_WAIT_LIMIT = "takeover-wait-limit", Duration, "0": "The longest that a majority waits for the stops of a lost node while fencing is disabled; 0: no limit. If that node is only cut off and stops more slowly, its resources run twice, which can destroy data";
+    TAKEOVER_WAIT_LIMIT = "takeover-wait-limit", Duration, "0": "The longest that a majority waits for the stops of a lost node while fencing is disabled; 0: no limit. It does not apply while the cluster has a fence device or a watchdog. If that node is only cut off and stops more slowly, its resources run twice, which can destroy data";
     TAKEOVER_WITHOUT_FENCING = "takeover-without-fencing", OneOf(&["wait", "majority", "two-node"]), "wait": "Who takes over soon from a lost node while there is no fencing, fence device or data: nobody (wait), a majority, or also one node of a pair (two-node). Resources can then run twice. Removing the option changes nothing";
     TRANSITION_DELAY = "transition-delay", Duration, "0", advanced: "How long to wait for more events before a decision",
         unread: "decisions are made at once, and again whenever something changes";

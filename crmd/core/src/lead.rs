@@ -102,6 +102,9 @@ impl Lead<'_> {
     fn await_answers(&mut self) {
         self.unanswering();
         self.local.ask_lost_hosts();
+        let (c, local) = (&mut *self.c, &mut *self.local);
+        c.unproven
+            .record(&local.facts, &mut c.proposals, &mut local.out);
         self.settle();
     }
 
@@ -347,6 +350,9 @@ impl Lead<'_> {
             Entry::Tolerance { .. } => {
                 self.c.proposals.committed("", "tolerance");
             }
+            Entry::UnprovenTakeover { node, .. } => {
+                self.c.proposals.committed(node, "unproven takeover");
+            }
             Entry::Sbd { node, .. } => {
                 self.c.proposals.committed(node, "sbd");
             }
@@ -379,6 +385,7 @@ impl Lead<'_> {
             Entry::Admitted { node, .. } => {
                 self.c.proposals.committed(node, "admit");
                 self.c.admissions.forget(node);
+                self.c.unproven.note_admission(node);
                 self.local.backoff.admitted(now_ms, node);
                 self.c.dirty("a member was admitted");
             }

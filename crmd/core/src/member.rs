@@ -438,6 +438,11 @@ impl Local {
             self.out.log(Severity::Info, text);
             self.out.push(Command::Campaign);
         }
+        // Every member looks, because it may coordinate later. By then the host may have booted, and would refuse its ports.
+        if self.facts.terms().is_brief() && self.facts.roster().is_lost(node) {
+            let ms = self.facts.ms();
+            self.facts.membership.ask_host(ms, node, &mut self.out);
+        }
         let record = self.facts.last_heard_of(node);
         self.out.extend(record.map(Command::Journal));
     }

@@ -773,6 +773,13 @@ impl Node {
         let is_given_up = |node: &NodeName| is_unproven && facts.state.lineage.has_left_out(node);
         facts.membership.restart_silence_clocks(ms, is_given_up);
         self.local.wait_for_late_nodes();
+        let facts = &mut self.local.facts;
+        // With fencing, a node that has not been heard yet must get its time to boot.
+        if !facts.options.fencing {
+            for node in facts.state.unproven.nodes() {
+                facts.membership.stop_waiting_for(node);
+            }
+        }
         self.local.facts.membership.hurry(ms);
         // The status that an earlier run of this daemon kept may be of a machine that has been replaced since.
         for (name, member) in &self.local.facts.state.members {

@@ -16,7 +16,7 @@ use crmd_core::{
     view::{MemberView, NodeView},
 };
 use scheduler::Planned;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most changes that the event of a decision lists.
 const CHANGES: usize = 50;
@@ -55,6 +55,8 @@ pub struct Observer {
     /// The node that each fencing pause is for.
     pauses: BTreeMap<String, Option<String>>,
     disk: Option<String>,
+    /// The nodes whose resources were taken over without a proof. Their next admission is a return, and no start.
+    taken_over: BTreeSet<NodeName>,
 }
 
 impl Observer {
@@ -236,6 +238,14 @@ impl Observer {
         let request = |record: &Record| (Some(record.at_s), What::Request(record.clone()));
         let name = NodeName::to_string;
         match entry {
+            Entry::UnprovenTakeover { node, .. } => drop(self.taken_over.insert(node.clone())),
+            Entry::FenceResult { target: node, .. }
+            | Entry::Left { node, .. }
+            | Entry::MemberRemoved { node, .. } => drop(self.taken_over.remove(node)),
+            _ => {}
+        }
+        match entry {
+            Entry::Admitted { node, .. } if self.taken_over.remove(node) => Vec::new(),
             Entry::Cib { records, .. } => records.iter().map(request).collect(),
             Entry::Recorded { record, .. } => vec![request(record)],
             Entry::Admitted { node, .. } => vec![(None, What::Joined { node: name(node) })],

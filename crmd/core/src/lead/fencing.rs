@@ -4,6 +4,7 @@ mod devices;
 pub(super) mod mass_loss;
 pub(super) mod operations;
 pub(super) mod pauses;
+pub(super) mod postponement;
 mod watchdog;
 
 use super::{
@@ -29,6 +30,7 @@ use crate::{
 };
 use cib::fencing::{Action, Kind};
 use operations::{Comeback, Context, Demand, Fencing, Operations};
+use postponement::Postponement;
 
 /// Delay after an intent that could not be committed.
 const INTENT_AGAIN_MS: u64 = 200;
@@ -264,6 +266,14 @@ impl Lead<'_> {
             let text = "fencing was disabled before it started".to_owned();
             let (operations, cx) = &mut self.operations();
             return operations.call_off(cx, intent, text);
+        }
+        // Another fencing may have begun while this intent waited for a successor, or for its commit.
+        if is_decided
+            && order.action().fences()
+            && let Some(why) = Postponement::of(&order.target, self.local, &self.c.fencing)
+        {
+            let (operations, cx) = &mut self.operations();
+            return operations.call_off(cx, intent, why.reason());
         }
         if broken::is(Breakage::StartBeforeFencing) {
             for step in self.c.fencing.steps_of(intent).to_vec() {

@@ -1,11 +1,15 @@
-//! Tells people about lost members that nothing proves down, once for each (safety.md, 24 and 27).
+//! Lost members that nothing proves down: commits the takeovers without a proof, and tells people of each such member once
+//! (safety.md, 24 and 27).
 
-use super::cycle::planner::Planner;
+use super::{RETRY_MS, cycle::planner::Planner, log::proposals::Proposals};
 use crate::{
     command::Severity,
     document::Standing,
     ids::NodeName,
+    level::Level,
     member::{Facts, Outbox},
+    state::Replicated,
+    v2::Entry,
 };
 use std::collections::BTreeSet;
 
@@ -16,6 +20,8 @@ pub(super) struct Unproven {
     unfenceable: BTreeSet<NodeName>,
     /// Lost members whose resources count as stopped, without proof.
     taken_for_stopped: BTreeSet<NodeName>,
+    /// Members whose takeover has been proposed, and that have not been admitted since. The entry may be committed at any moment.
+    proposed: BTreeSet<NodeName>,
 }
 
 impl Unproven {
@@ -40,6 +46,34 @@ impl Unproven {
             );
             out.log(Severity::Error, text);
         }
+    }
+
+    /// Proposes the record for each lost node whose resources may count as stopped from now on.
+    pub(super) fn record(&mut self, facts: &Facts, proposals: &mut Proposals, out: &mut Outbox) {
+        if facts.state.level() < Level::SEVEN {
+            return;
+        }
+        let lost = facts.unfenced().into_iter();
+        for node in lost.filter(|node| !facts.is_taken_for_stopped(node)) {
+            let member = facts.state.members.get(&node);
+            if let Some(ground) = facts.ground_to_take_over(&node)
+                && let Some(life) = member.and_then(|it| it.admitted.clone())
+                && proposals.is_due(facts.ms(), &node, "unproven takeover", RETRY_MS)
+            {
+                self.proposed.insert(node.clone());
+                out.propose(Entry::UnprovenTakeover { node, life, ground });
+            }
+        }
+    }
+
+    /// Whether the log says, or may say at any moment, that the resources of a node count as stopped. Nothing may start there before
+    /// the node is admitted again, or the next coordinator would start the same elsewhere without waiting.
+    pub(super) fn bars_starts_on(&self, log: &Replicated, node: &NodeName) -> bool {
+        log.unproven.ground(node).is_some() || self.proposed.contains(node)
+    }
+
+    pub(super) fn note_admission(&mut self, node: &NodeName) {
+        self.proposed.remove(node);
     }
 
     /// The lost nodes whose resources count as stopped.

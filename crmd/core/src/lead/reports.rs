@@ -1,11 +1,12 @@
 //! What the coordinator knows to wait for a person. `member/reports/concerns.rs` publishes and alerts it.
 
-use super::{Coordinator, peers::tolerance};
+use super::{Coordinator, fencing::postponement::Postponement, peers::tolerance};
 use crate::{
     ids::NodeName,
     member::{
         Local,
         cycle::document::Standing,
+        isolation::other_side::OtherSide,
         reports::concerns::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding, pause_ends},
     },
     view::Waits,
@@ -21,11 +22,16 @@ impl Coordinator {
         let mut found = Vec::from_iter(tolerance::held_back(local));
         for node in local.facts.state.members.keys() {
             found.extend(self.not_proven_down(local, node));
+            found.extend(self.postponed(local, node));
             found.extend(self.pending(local, node));
             found.extend(alive_after_its_end(local, node));
             found.extend(left_running(local, node));
             found.extend(super::peers::remotes::unconnected(&local.facts, node));
         }
+        let facts = &local.facts;
+        let other_sides = OtherSide::all(&facts.state, facts.roster(), &facts.options);
+        let taken_over = other_sides.filter(|it| facts.is_taken_for_stopped(it.node));
+        found.extend(taken_over.map(OtherSide::concern));
         if found.is_empty() && !self.queries.is_settled() {
             let what = format!(
                 "Not every member has answered {}: nothing is started",
@@ -100,6 +106,19 @@ impl Coordinator {
             "{remedy}; or, once you have seen that it is off: stonith_admin --confirm {node}"
         );
         Some(finding("fencing", node, CERTAIN_MS, what, next))
+    }
+
+    /// A running node whose fencing waits, because the cluster could otherwise be left with every node off.
+    fn postponed(&self, local: &Local, node: &NodeName) -> Option<Finding> {
+        let is_waiting = self.planner.fence_reasons().contains_key(&**node)
+            && !self.fencing.is_against(node)
+            && !self.held.is_held_back(node);
+        let why = is_waiting.then(|| Postponement::of(node, local, &self.fencing))??;
+        let what = format!(
+            "{node} must be fenced, but {}: its resources wait",
+            why.reason()
+        );
+        Some(finding("fencing", node, LASTING_MS, what, clean_up(node)).perhaps_slow())
     }
 
     /// A node that will be fenced when a pause, of fencing or of a device, ends soon.

@@ -8,6 +8,7 @@ use crate::{
     host::HostEvent,
     ids::{Now, RaftId},
     input::Input,
+    level::Level,
     protocol::compat::forms::LAST_WITHOUT_SUCCESSORS,
     settings::Settings,
     sides::{Memory, Report, Speaker},
@@ -22,8 +23,10 @@ impl Node {
         node
     }
 
-    /// The released form of [`Node::take`].
+    /// The released form of [`Node::take`]. The core then offers feature level 6 at most, because the released types cannot hold
+    /// the entries of later levels.
     pub fn handle(&mut self, now: Now, input: Input) {
+        self.support_only(self.local.facts.supports.min(Level::SIX));
         self.take(now, input.into());
     }
 

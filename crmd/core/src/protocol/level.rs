@@ -32,8 +32,10 @@ impl Level {
     pub const FIVE: Self = Self(5);
     /// Reboots, takeovers and departures have entries and requests of their own, and a fencing's result says what it has proven.
     pub const SIX: Self = Self(6);
+    /// A takeover without a proof is recorded in the log.
+    pub const SEVEN: Self = Self(7);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self::SIX;
+    pub const SUPPORTED: Self = Self::SEVEN;
 
     /// Its number.
     #[must_use]

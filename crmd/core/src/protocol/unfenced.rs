@@ -52,6 +52,19 @@ impl Choice {
     }
 }
 
+/// Why the cluster has taken over from a lost node without a proof that the node is down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Ground {
+    /// The node has no quorum, and the time for its stops has passed.
+    Waited,
+    /// The cluster is a pair with `takeover-without-fencing=two-node`. The node may still be serving.
+    TwoNode,
+    /// `no-quorum-policy` is `ignore`. The node may still be serving.
+    QuorumIgnored,
+}
+
 /// The times of a daemon that add up to a takeover, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -133,13 +146,28 @@ impl<'a> Terms<'a> {
         Some(cluster::TAKEOVER_WAIT_LIMIT.exact_ms(self.options.values())).filter(|ms| *ms > 0)
     }
 
+    /// The same, unless the cluster could fence. Fencing is then disabled only for a while, and the limit may be a leftover.
+    #[must_use]
+    pub fn limit_in_force_ms(self) -> Option<u64> {
+        let could_fence = self.stakes.is_some_and(|it| it.could_fence);
+        self.limit_ms().filter(|_| !could_fence)
+    }
+
+    /// The same terms if `takeover-without-fencing` were `wait`.
+    pub(crate) fn without_choice(self) -> Self {
+        Self {
+            choice: Choice::Wait,
+            ..self
+        }
+    }
+
     /// How long after its last answer a majority takes over from a node. That may need `stops_ms` for its stops, and may have begun
     /// so many `unseen` starts.
     #[must_use]
     pub fn wait_ms(self, times: Times, stops_ms: u64, unseen: u64) -> u64 {
         let budget_ms = times.stop_budget_ms;
         let needed_ms = budget_ms.max(stops_ms) + budget_ms * unseen.min(MOST_UNSEEN_STOPS);
-        match self.limit_ms() {
+        match self.limit_in_force_ms() {
             Some(limit_ms) => limit_ms.min(times.quiet_ms + needed_ms),
             None if self.is_brief() => times.quiet_ms + budget_ms,
             None => times.quiet_ms + needed_ms,

@@ -64,19 +64,19 @@ impl Founder {
     /// Feeds an input and returns the reply, if any.
     fn give(&mut self, input: Input) -> Option<Response> {
         let mut answer = None;
-        self.node.handle(self.now, input);
+        self.node.take(self.now, input.into());
         while let Some(command) = self.node.poll_command() {
             match command {
                 Command::Propose { proposal, .. } if self.lacks_lease => {
                     let result = Err(ProposeError::NotLeader(None));
                     self.node
-                        .handle(self.now, Input::Proposed { proposal, result });
+                        .take(self.now, Input::Proposed { proposal, result }.into());
                 }
                 Command::Propose { proposal, entry } => {
                     self.commit(entry);
                     let result = Ok(self.index);
                     self.node
-                        .handle(self.now, Input::Proposed { proposal, result });
+                        .take(self.now, Input::Proposed { proposal, result }.into());
                 }
                 Command::Reply { response, .. } => answer = Some(response),
                 _ => {}
@@ -88,7 +88,8 @@ impl Founder {
     fn commit(&mut self, entry: Entry) {
         self.index += 1;
         let index = self.index;
-        self.node.handle(self.now, Input::Applied { index, entry });
+        self.node
+            .take(self.now, Input::Applied { index, entry }.into());
     }
 
     fn ask(&mut self, request: Request) -> Response {

@@ -19,6 +19,7 @@ mod overlaps;
 mod owed_notifications;
 mod pairs;
 mod pauses;
+mod postponed_fencing;
 mod races;
 mod reboots;
 mod reinstalled;

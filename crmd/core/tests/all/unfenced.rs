@@ -4,11 +4,12 @@
 
 use crate::stage::{self, Stage, change, life, option, prefers};
 use crmd_core::{
-    entry::Entry,
+    entry::{Entry, Keys, Ports},
     input::{HostFinding, Input},
     level::Level,
-    request::Request,
+    request::{Request, Response},
     settings::Settings,
+    state::Replicated,
 };
 
 const CHOICE: &str = "takeover-without-fencing";
@@ -70,12 +71,88 @@ fn loses_b(stage: &mut Stage) -> Option<u64> {
         let voters = vec![[1, 2].into()];
         stage.tell(Input::VotersInLog { voters });
     }
-    (1..=120).find(|_| {
+    seconds_until_takeover(stage, 120)
+}
+
+fn seconds_until_takeover(stage: &mut Stage, most_s: u64) -> Option<u64> {
+    (1..=most_s).find(|_| {
         stage.pass(1_000);
-        let view = stage.node.view(stage.moment());
-        let b = view.members.iter().find(|it| &*it.node == "b").unwrap();
-        view.quorate && b.state == "lost" && b.waits.is_none()
+        is_taken_over(stage)
     })
+}
+
+fn is_taken_over(stage: &Stage) -> bool {
+    let view = stage.node.view(stage.moment());
+    let b = view.members.iter().find(|it| &*it.node == "b").unwrap();
+    view.quorate && b.state == "lost" && b.waits.is_none()
+}
+
+fn is_recorded(stage: &Stage) -> bool {
+    let restored = Replicated::restore(&stage.node.snapshot()).unwrap();
+    let snapshot = String::from_utf8(restored.snapshot()).unwrap();
+    snapshot.contains(r#""unproven":{"b""#)
+}
+
+/// Returns the text of the refusal, if the request is refused.
+fn refusal(stage: &mut Stage, request: Request) -> Option<String> {
+    stage.answers.clear();
+    stage.ask(request);
+    stage.pass(1_000);
+    match stage.answers.last().unwrap() {
+        Response::Refused(refusal) => Some(refusal.text.clone()),
+        _ => None,
+    }
+}
+
+fn confirm_b() -> Request {
+    let (target, origin) = ("b".into(), "root".to_owned());
+    Request::ConfirmDown { target, origin }
+}
+
+/// The node a has taken over from b, which may be serving behind a cut.
+fn parted_pair(choice: Request) -> Stage {
+    let mut stage = b_serves(true, vec![choice]);
+    stage.apply(Entry::TokenUsed {
+        digest: String::new(),
+        node: "a".into(),
+        key: "old".to_owned(),
+        raft_id: 0,
+        witness: false,
+    });
+    assert!(loses_b(&mut stage).is_some());
+    // The stage does not report the end of its log, so the vote for the generation has to run out.
+    stage.founds = false;
+    stage.pass(8_000);
+    stage
+}
+
+fn new_key() -> Request {
+    let keys = |other: Option<&str>| Keys {
+        key: "old".to_owned(),
+        other: other.map(str::to_owned),
+        generation: 0,
+    };
+    let (node, from, to) = ("a".into(), keys(None), keys(Some("new")));
+    Request::ChangeKeys { node, from, to }
+}
+
+/// Returns the text of the refusal, if a third node cannot join.
+fn refusal_of_newcomer(stage: &mut Stage) -> Option<String> {
+    let digest = format!("token-{}", stage.now_ms);
+    let token = Request::MakeToken {
+        digest: digest.clone(),
+        valid_s: 600,
+    };
+    assert_eq!(refusal(stage, token), None);
+    let join = Request::Join {
+        digest,
+        key: "key".to_owned(),
+        node: "d".into(),
+        addresses: vec!["192.0.2.4".to_owned()],
+        ports: Ports::default(),
+        witness: false,
+    };
+    refusal(stage, join)
 }
 
 #[test]
@@ -173,17 +250,131 @@ fn a_host_whose_daemon_has_hung_is_not_forgotten_when_it_falls_silent() {
 }
 
 #[test]
-fn one_of_a_pair_takes_no_data_until_the_other_is_known_to_be_off() {
-    let mut stage = b_serves(true, vec![option(CHOICE, "two-node")]);
-    assert!(loses_b(&mut stage).is_some());
-    let has_disk = |stage: &mut Stage| {
-        stage.ask(with(DISK));
-        stage.pass(1_000);
-        stage.node.replicated().cib.find_id("disk").is_some()
+fn a_limit_does_not_apply_while_the_cluster_could_fence() {
+    let changes = vec![option(LIMIT, "15s"), with(DISK), with(DEVICE)];
+    assert_eq!(takeover_s(b_serves(false, changes)), None);
+}
+
+#[test]
+fn a_resource_that_is_deleted_during_a_cut_gets_the_whole_time_for_its_stop() {
+    let mut stage = b_serves(false, vec![option(CHOICE, "majority"), with(DISK)]);
+    let on_b = r#"<rsc_location id="disk-on-b" rsc="disk" node="b" score="INFINITY"/>"#;
+    stage.ask(change("create", "constraints", on_b));
+    stage.pass(3_000);
+    stage.heard.remove("b");
+    stage.ask(change("delete", "constraints", on_b));
+    stage.ask(change("delete", "resources", DISK));
+    assert!(stage.node.replicated().cib.find_id("disk").is_none());
+    assert_eq!(takeover_s(stage), None);
+}
+
+#[test]
+fn a_host_that_boots_without_the_cluster_is_taken_over_from_only_if_it_was_silent_first() {
+    let waited_s = |changes, silent_ms| {
+        let mut stage = b_serves(false, changes);
+        stage.heard.remove("b");
+        stage.pass(silent_ms);
+        stage.finding = Some(HostFinding::Reset);
+        seconds_until_takeover(&mut stage, 60)
     };
-    assert!(!has_disk(&mut stage));
-    let (target, origin) = ("b".into(), "root".to_owned());
-    stage.ask(Request::ConfirmDown { target, origin });
-    stage.pass(2_000);
-    assert!(has_disk(&mut stage));
+    let asked = || option(CHOICE, "majority");
+    assert!(waited_s(vec![asked()], 15_000).is_some_and(|s| s < 20));
+    assert_eq!(waited_s(vec![asked()], 1_000), None);
+    let with_data = vec![asked(), with(DISK), option(LIMIT, "30s")];
+    assert_eq!(waited_s(with_data, 15_000), None);
+}
+
+#[test]
+fn a_takeover_outlasts_its_coordinator_its_options_and_the_silence_of_the_host() {
+    let mut stage = b_serves(false, vec![option(CHOICE, "majority")]);
+    assert!(loses_b(&mut stage).is_some() && is_recorded(&stage));
+    stage.finding = Some(HostFinding::AllRefused);
+    stage.ask(option(CHOICE, "wait"));
+    stage.ask(with(DISK));
+    let (term, leader) = (stage.term + 1, None);
+    stage.tell(Input::Leader { term, leader });
+    stage.lead(term + 1);
+    assert!((0..60).all(|_| {
+        stage.pass(1_000);
+        is_taken_over(&stage)
+    }));
+    assert_eq!(refusal(&mut stage, confirm_b()), None);
+    assert!(!is_recorded(&stage));
+}
+
+#[test]
+fn a_node_that_has_come_back_is_waited_for_anew() {
+    let mut stage = b_serves(false, vec![option(CHOICE, "majority")]);
+    assert!(loses_b(&mut stage).is_some());
+    stage.heard.insert("b");
+    stage.pass(3_000);
+    assert!(!is_recorded(&stage));
+    assert!(loses_b(&mut stage).is_some_and(|s| s > 20));
+}
+
+#[test]
+fn nothing_starts_on_a_node_before_the_log_says_that_it_is_back() {
+    let mut stage = b_serves(false, vec![option(CHOICE, "majority")]);
+    assert!(loses_b(&mut stage).is_some());
+    stage.pass(1_000);
+    let since = stage.said.len();
+    stage.statuses.get_mut("b").unwrap().resources.clear();
+    promises(&mut stage, "1000");
+    stage.stalls = true;
+    stage.heard.insert("b");
+    stage.pass(3_000);
+    assert!(!stage.was_ordered(since, "b", "start"));
+    stage.stalls = false;
+    stage.commit_held();
+    stage.pass(1_000);
+    assert!(stage.was_ordered(since, "b", "start"));
+}
+
+#[test]
+fn one_of_a_pair_takes_nothing_that_may_have_data_until_the_other_is_known_to_be_off() {
+    let mut stage = parted_pair(option(CHOICE, "two-node"));
+    // The record counts, and not the options.
+    for (name, value) in [(CHOICE, "wait"), ("no-quorum-policy", "ignore")] {
+        assert_eq!(refusal(&mut stage, option(name, value)), None);
+    }
+    for resource in [DISK, UNIT] {
+        let text = refusal(&mut stage, with(resource)).unwrap();
+        assert!(text.ends_with("stonith_admin --confirm b"), "{text}");
+    }
+    assert_eq!(refusal(&mut stage, confirm_b()), None);
+    assert_eq!(refusal(&mut stage, with(DISK)), None);
+}
+
+#[test]
+fn a_side_that_may_have_to_meet_another_keeps_its_keys_and_members_and_says_so() {
+    for choice in [
+        option(CHOICE, "two-node"),
+        option("no-quorum-policy", "ignore"),
+    ] {
+        let mut stage = parted_pair(choice);
+        let is_shown = |stage: &Stage| {
+            let concerns = stage.node.view(stage.moment()).concerns;
+            concerns.iter().any(|it| it.kind == "unproven")
+        };
+        let text = refusal(&mut stage, new_key()).unwrap();
+        assert!(text.contains("b may be serving on its own"), "{text}");
+        assert!(refusal_of_newcomer(&mut stage).is_some());
+        assert!(is_shown(&stage));
+
+        // The cut heals, and b has not rebooted.
+        stage.heard.insert("b");
+        stage.pass(5_000);
+        assert!(!is_shown(&stage));
+        assert_eq!(refusal(&mut stage, new_key()), None);
+        assert_eq!(refusal_of_newcomer(&mut stage), None);
+    }
+}
+
+#[test]
+fn a_side_that_may_have_to_meet_another_can_still_fence_it() {
+    let mut stage = parted_pair(option(CHOICE, "two-node"));
+    for request in [with(DEVICE), option("stonith-enabled", "true")] {
+        assert_eq!(refusal(&mut stage, request), None);
+    }
+    assert_eq!(stage.fenced, ["b"]);
 }

@@ -4,7 +4,7 @@ use crate::{
     document::Standing,
     history,
     ids::NodeName,
-    lead::Lead,
+    lead::{Lead, fencing::postponement::Postponement},
     recovery_without_fencing::without_instance,
     transition::{brings_up, is_fencing},
 };
@@ -69,7 +69,8 @@ impl Lead<'_> {
             // What may run there already may have other parameters, and a start would bring up a second instance beside it.
             let may_run = action.operation == "start"
                 && facts.may_run_unseen(&name, without_instance(resource));
-            if may_run || self.c.proposals.is_let_go(&name) {
+            let is_written_off = self.c.unproven.bars_starts_on(&facts.state, &name);
+            if may_run || is_written_off || self.c.proposals.is_let_go(&name) {
                 return Some(Obstacle::Node(node));
             }
         }
@@ -153,7 +154,11 @@ impl Lead<'_> {
             .left_ms(&self.local.facts.proofs(), &target.into())
             > 0;
         let is_due = self.local.backoff.allows(ms, target) && self.c.mass_loss.until_ms() <= ms;
-        is_due && !is_held && !is_booting
+        let is_postponed = || {
+            Fence::of(action.fencing()).fences()
+                && Postponement::of(&target.into(), self.local, &self.c.fencing).is_some()
+        };
+        is_due && !is_held && !is_booting && !is_postponed()
     }
 }
 

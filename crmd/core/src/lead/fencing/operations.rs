@@ -33,7 +33,7 @@ use crate::{
     v2::Entry,
 };
 use cib::fencing::{Action, Kind};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How long after an operation's deadline the fencing daemon may still report its failure itself.
 const MARGIN_MS: u64 = 5_000;
@@ -45,6 +45,9 @@ pub(crate) struct Operations {
     last_intent: u64,
     /// Until when a device may still carry out a command against a node that it has only accepted.
     queued_until_ms: BTreeMap<NodeName, u64>,
+    /// The lives against which an earlier coordinator may have given an order that is called off now, and until when that order may
+    /// still take effect.
+    abandoned: BTreeMap<NodeName, (u64, u64)>,
     /// The fencing daemon of this node does not answer: another node must lead.
     cannot_fence: bool,
     /// When the coordinator first had a quorum. Earlier coordinators gave no lease that began after that.
@@ -223,6 +226,29 @@ impl Operations {
 
     pub(crate) fn is_against(&self, node: &NodeName) -> bool {
         self.fencing.values().any(|f| f.target == *node)
+    }
+
+    /// The nodes that are being fenced, or that an earlier order may still hit. A guest whose machine has been stopped is not among
+    /// them, because no device is involved.
+    pub(super) fn targets(
+        &self,
+        roster: &Roster<'_>,
+        counts_uncommitted: bool,
+    ) -> BTreeSet<NodeName> {
+        let open = self.fencing.values().filter(|f| {
+            let is_uncommitted = matches!(f.stage, Stage::Deferred { .. } | Stage::Proposed);
+            f.action.fences()
+                && f.stopped_machine.is_none()
+                && (counts_uncommitted || !is_uncommitted)
+        });
+        let abandoned = self.abandoned.iter().filter(|(node, (life, until_ms))| {
+            roster.ms() < *until_ms && roster.last_life(node) <= *life
+        });
+        let queued = self.queued(roster.ms()).map(|(node, _)| node);
+        let all = open.map(|f| &f.target).chain(queued);
+        all.chain(abandoned.map(|(node, _)| node))
+            .cloned()
+            .collect()
     }
 
     /// The targets of the operations that transitions have asked for.
@@ -498,6 +524,10 @@ impl Operations {
             // An earlier coordinator had lost the target, or committing took a while. Whether it still has to be fenced
             // is decided once it has answered.
             if comeback.has_answered {
+                if adopted && f.action.fences() {
+                    let order = (f.life_number, cx.roster.ms() + f.timeout_ms);
+                    self.abandoned.insert(f.target.clone(), order);
+                }
                 let text = format!("{} is back online", f.target);
                 self.call_off(cx, intent, text);
             }

@@ -16,7 +16,7 @@ use crate::{
         log::{changes::Changes, proposals::Purpose},
     },
     level::Level,
-    member::cycle::unseen::BY_OPERATOR,
+    member::{cycle::unseen::BY_OPERATOR, isolation::other_side::OtherSide},
     message::OrderKind,
     recent::Recent,
     record::Record,
@@ -686,7 +686,15 @@ impl Lead<'_> {
     }
 
     fn change_keys(&mut self, origin: Origin, node: NodeName, from: Keys, to: Keys) {
-        match self.local.facts.state.keys_of(&node) {
+        let facts = &self.local.facts;
+        let other_side = OtherSide::all(&facts.state, facts.roster(), &facts.options).next();
+        let risk = "the two sides would not accept each other afterwards";
+        let obstacle = other_side.map(|side| side.refusal("no key can be renewed", risk));
+        let keys = facts.state.keys_of(&node);
+        if let Some(text) = obstacle.filter(|_| keys.as_ref() != Some(&to)) {
+            return self.reply(&origin, refused(RefusalKind::Other, text));
+        }
+        match keys {
             // An earlier coordinator did it, but failed before it could answer.
             Some(keys) if keys == to => self.reply(&origin, Response::Done),
             Some(keys) if keys == from && self.is_majority_away(&node) => {
@@ -839,6 +847,15 @@ impl Lead<'_> {
                 "no node can join while {other} is away, because it may go on alone without knowing of the newcomer: start it, or \
                  remove it if it is gone for good: systole cluster leave --node {other}"
             );
+            return self.reply(&origin, refused(RefusalKind::Other, text));
+        }
+        // A side with most of the members prevails when the sides meet. Any other may have to adopt a log that lacks the newcomer.
+        let (facts, roster) = (&self.local.facts, self.local.facts.roster());
+        let present = roster.members.keys().filter(|it| roster.is_present(it));
+        let other_side = OtherSide::all(&facts.state, roster, &facts.options).next();
+        if let Some(side) = other_side.filter(|_| !roster.is_most_members(present)) {
+            let risk = "that side would not know the newcomer afterwards";
+            let text = side.refusal("no node can join", risk);
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
         if let Some(text) = self.brought_up_by_a_resource(&member) {

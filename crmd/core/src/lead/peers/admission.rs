@@ -267,7 +267,11 @@ impl Lead<'_> {
         let Some(member) = self.local.facts.state.members.get(name) else {
             return;
         };
-        if member.is_active_in(life) {
+        // The cluster has gone on without this life, but nothing has ended it. A further admission records that the node is back.
+        let (log, is_in) = (&self.local.facts.state, member.is_active_in(life));
+        let is_back =
+            is_in && (log.lineage.has_left_out(name) || self.c.unproven.bars_starts_on(log, name));
+        if is_in && !is_back {
             return;
         }
         if life.number <= member.ended {
@@ -277,7 +281,7 @@ impl Lead<'_> {
                 ), &mut self.local.out);
             return;
         }
-        if let (true, Some(old)) = (member.is_active(), member.admitted.clone()) {
+        if let (true, Some(old)) = (member.is_active() && !is_back, member.admitted.clone()) {
             if old.number < life.number {
                 self.old_life_over(name, &old);
             }
@@ -331,7 +335,7 @@ impl Lead<'_> {
             return;
         }
         let is_remote = member.is_remote();
-        if member.ended > 0 && self.waits_for_promotion(name) {
+        if member.ended > 0 && !is_back && self.waits_for_promotion(name) {
             if !is_remote {
                 if self.c.admissions.keep_out(&self.local.facts, name) {
                     self.c.dirty(&format!("{name} waits for a promotion"));

@@ -108,6 +108,15 @@ pub(crate) struct Reboot {
     pub(crate) life_number: u64,
     /// Why it needs no "on" any more, whatever has become of the order.
     moot: Option<&'static str>,
+    /// The time since the "off".
+    age_s: u64,
+}
+
+impl Reboot {
+    /// Whether it still needs its "on", and its "off" was less than this time ago.
+    pub(crate) fn is_younger_than(&self, limit_ms: u64) -> bool {
+        self.moot.is_none() && self.age_s.saturating_mul(1_000) < limit_ms
+    }
 }
 
 impl Observed<'_> {
@@ -116,10 +125,12 @@ impl Observed<'_> {
             let record = self.history.ended(&open.intent)?;
             let life = self.roster.identity_of(target);
             let has_booted = life.is_some_and(|i| i.life.number > open.life_number);
-            let has_lapsed = self.history.age_s(record) > LAPSES_S;
+            let age_s = self.history.age_s(record);
+            let has_lapsed = age_s > LAPSES_S;
             Some(Reboot {
                 record: record.clone(),
                 life_number: open.life_number,
+                age_s,
                 moot: match has_booted {
                     true => Some("it has booted"),
                     false => has_lapsed.then_some("it is left to the operator after an hour"),

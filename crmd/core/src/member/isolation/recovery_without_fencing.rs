@@ -4,13 +4,18 @@
 //! Every member publishes in advance what it would do without a quorum. It runs the scheduler on the view it would then
 //! have ([`super::no_quorum`]) and publishes the result with its status. So a later coordinator need not guess which
 //! configuration the member had when it was cut off.
+//!
+//! The coordinator commits its conclusion, and from then on only that record counts. A cluster below feature level 7 cannot store
+//! the record, so each of its coordinators has to reach the conclusion anew.
 
 use crate::{
     attributes::WithoutQuorum,
     broken::{self, Breakage},
     command::RunId,
     ids::NodeName,
+    level::Level,
     member::Facts,
+    unfenced::{Ground, Terms},
     view::Waits,
 };
 use scheduler::{
@@ -67,8 +72,21 @@ enum Fate {
     /// The node has stopped them by this time, provided that nothing on its host answers. While the host is up without
     /// its daemons, nobody stops anything there.
     StopsBy(u64),
+    /// The node is the other one of a pair with `two-node`, and stops nothing. They are started elsewhere if its host is found
+    /// silent after this time, at which the node was last heard.
+    ServesSince(u64),
     /// The node keeps them running. An operator must say what happened to them.
     RunsOn,
+}
+
+impl Fate {
+    /// The time from which only the lost host's silence is missing for a takeover.
+    fn due_ms(self) -> Option<u64> {
+        match self {
+            Self::StopsBy(at_ms) | Self::ServesSince(at_ms) => Some(at_ms),
+            Self::NotWaitedFor | Self::RunsOn => None,
+        }
+    }
 }
 
 fn is_stop(action: &Action, node: &str) -> bool {
@@ -210,8 +228,8 @@ impl Facts {
 
     /// Whether a lost node must have stopped by now, but its host may still answer.
     pub(crate) fn is_host_in_doubt(&self, node: &NodeName) -> bool {
-        matches!(self.fate(node), Fate::StopsBy(at_ms) if at_ms <= self.ms())
-            && !self.is_taken_for_stopped(node)
+        let is_due = self.fate(node).due_ms().is_some_and(|ms| ms <= self.ms());
+        is_due && !self.is_taken_for_stopped(node) && self.ground_to_take_over(node).is_none()
     }
 
     /// The resources running here, without instance numbers.
@@ -238,13 +256,23 @@ impl Facts {
             Some(WithoutQuorum::RunsOn) => return Fate::RunsOn,
         };
         let heard_ms = self.membership.peer(node).map_or(0, |p| p.heard_ms);
-        if self.pair_goes_on() || self.has_given_up(node) {
-            // The other node stops nothing, so there is nothing to wait for.
-            return Fate::StopsBy(heard_ms);
+        if self.pair_goes_on() {
+            return Fate::ServesSince(heard_ms);
         }
         let unseen = self.without_fencing.possible_starts.on(self, node);
-        let times = self.takeover_times();
-        Fate::StopsBy(heard_ms.saturating_add(self.terms().wait_ms(times, stops_ms, unseen)))
+        let (terms, times) = (self.terms_for(node), self.takeover_times());
+        Fate::StopsBy(heard_ms.saturating_add(terms.wait_ms(times, stops_ms, unseen)))
+    }
+
+    /// The terms for one lost node. If it runs a resource that has been deleted, the configuration does not show whether that has
+    /// data, and somebody may add the resource again.
+    fn terms_for(&self, node: &NodeName) -> Terms<'_> {
+        let (terms, status) = (self.terms(), self.status_of(node).into_iter());
+        let mut running = status.flat_map(|it| it.resources.running());
+        match terms.is_brief() && running.any(|it| !self.is_configured(it)) {
+            true => terms.without_choice(),
+            false => terms,
+        }
     }
 
     /// How long the resources of a lost node still have to wait before they start elsewhere.
@@ -254,6 +282,8 @@ impl Facts {
         }
         match self.fate(node) {
             Fate::StopsBy(at_ms) if at_ms > self.ms() => Some(Waits::ForMs(at_ms - self.ms())),
+            // Only the commit of the record is missing.
+            _ if self.ground_to_take_over(node).is_some() => Some(Waits::ForMs(0)),
             _ => Some(Waits::ForPerson),
         }
     }
@@ -265,30 +295,33 @@ impl Facts {
             .any(|node| self.runs_any(node) && matches!(self.waits(node), Some(Waits::ForMs(_))))
     }
 
-    /// Whether the resources of a lost node count as stopped.
-    pub(crate) fn is_taken_for_stopped(&self, node: &NodeName) -> bool {
-        if self.is_told_to_be_stopped(node) {
-            return true;
-        }
-        match self.fate(node) {
-            Fate::NotWaitedFor => true,
-            Fate::StopsBy(at_ms) => {
-                at_ms <= self.ms()
-                    && (self.membership.is_host_silent(node, at_ms)
-                        || broken::is(Breakage::LivingHostIsForgotten))
-            }
-            Fate::RunsOn => false,
-        }
+    /// Why the resources of a lost node may count as stopped from now on, by the present options and the last probe of its host.
+    pub(crate) fn ground_to_take_over(&self, node: &NodeName) -> Option<Ground> {
+        let (at_ms, ground) = match self.fate(node) {
+            Fate::NotWaitedFor => return Some(Ground::QuorumIgnored),
+            Fate::RunsOn => return None,
+            Fate::StopsBy(at_ms) => (at_ms, Ground::Waited),
+            Fate::ServesSince(at_ms) => (at_ms, Ground::TwoNode),
+        };
+        let is_host_down = || {
+            self.membership.is_host_silent(node, at_ms)
+                || self.membership.seems_rebooted(node, at_ms) && self.terms_for(node).is_brief()
+                || broken::is(Breakage::LivingHostIsForgotten)
+        };
+        (at_ms <= self.ms() && is_host_down()).then_some(ground)
     }
 
-    /// Whether another node coordinates, and counts the resources of a lost node as stopped. Only the coordinator probes lost
-    /// hosts, so the other members show what it has concluded. A node that coordinates never relies on this.
-    fn is_told_to_be_stopped(&self, node: &NodeName) -> bool {
+    /// Whether the resources of a lost node count as stopped.
+    pub(crate) fn is_taken_for_stopped(&self, node: &NodeName) -> bool {
+        if self.state.level() >= Level::SEVEN {
+            return self.state.unproven.ground(node).is_some();
+        }
+        // Only the coordinator probes lost hosts again and again, so the other members show what it has concluded.
         let coordinator = self.coordinator().filter(|name| *name != self.me());
         let mut told = coordinator
             .into_iter()
             .flat_map(|n| self.statuses().published(n).taken_for_stopped());
-        told.any(|name| name == &**node)
+        told.any(|name| name == &**node) || self.ground_to_take_over(node).is_some()
     }
 
     /// Whether nothing has to wait for a lost node any more: it must have stopped by now, or its known resources are
@@ -316,9 +349,7 @@ impl Facts {
     pub(crate) fn unfenced_deadline(&self) -> Option<u64> {
         let ms = self.ms();
         let times = self.unfenced().into_iter().filter_map(|name| {
-            let Fate::StopsBy(at_ms) = self.fate(&name) else {
-                return None;
-            };
+            let at_ms = self.fate(&name).due_ms()?;
             let again_ms = ms + self.settings.failure_timeout_ms;
             (!self.is_taken_for_stopped(&name)).then_some(if at_ms > ms { at_ms } else { again_ms })
         });

@@ -3,14 +3,13 @@
 use super::possible_starts::PossibleStarts;
 use crate::{
     attributes::Attribute,
-    ids::NodeName,
     level::Level,
     member::{Facts, Local, quorum::chosen},
     state::Replicated,
     unfenced::{Choice, Stakes, Terms, Times, Told},
 };
 use cib::{Element, options::cluster::TAKEOVER_WITHOUT_FENCING};
-use scheduler::{NoQuorum, Options, view::View};
+use scheduler::{Options, view::View};
 
 /// What is kept for a recovery without fencing.
 #[derive(Clone, Debug, Default)]
@@ -32,8 +31,10 @@ impl Replicated {
 
     /// Looks at the resources of a configuration, unless nothing can depend on them: that takes a while.
     pub(crate) fn stakes_in(&self, cib: &Element, options: &Options, now_s: i64) -> Option<Stakes> {
-        let is_chosen =
-            !self.without_fencing.is_wait() || chosen(cib, TAKEOVER_WITHOUT_FENCING.name).is_some();
+        let has_limit = Terms::new(options, Choice::Wait, None).limit_ms().is_some();
+        let is_chosen = has_limit
+            || !self.without_fencing.is_wait()
+            || chosen(cib, TAKEOVER_WITHOUT_FENCING.name).is_some();
         (is_chosen && !options.fencing)
             .then(|| Stakes::of(cib, options, &View::of_status(cib, now_s)))
     }
@@ -63,28 +64,6 @@ impl Facts {
     /// Whether the cluster is a pair whose nodes take over from each other without a proof.
     pub(crate) fn pair_goes_on(&self) -> bool {
         self.terms().lets_pair_go_on() && self.is_plain_pair()
-    }
-
-    /// Whether this node has gone on without the other of a pair, which may be serving too.
-    pub(crate) fn has_given_up(&self, node: &NodeName) -> bool {
-        self.state.without_fencing == Choice::TwoNode
-            && !self.options.fencing
-            && self.is_plain_pair()
-            && self.state.lineage.has_left_out(node)
-            && self.roster().is_lost(node)
-    }
-
-    /// Why a configuration is refused, if it brings data to one side of a pair whose other side may get the same.
-    pub(crate) fn objection_to_data(&self, new: &Element) -> Option<String> {
-        let node = self.state.members.keys().find(|it| self.has_given_up(it))?;
-        let now_s = self.now.wall_s;
-        let stakes = Stakes::of(new, &Options::of(new, now_s), &View::of_status(new, now_s));
-        let known = &self.without_fencing.stakes.as_ref()?.with_data;
-        let service = stakes.with_data.iter().find(|it| !known.contains(it))?;
-        (self.options.no_quorum != NoQuorum::Ignore).then(|| format!(
-            "{service} counts as having data, and {node} may still be serving on its own: bring it back first, or, if you have seen \
-             that it is off, run: stonith_admin --confirm {node}"
-        ))
     }
 }
 

@@ -6,11 +6,13 @@
 mod briefing;
 mod credentials;
 mod proven;
+mod unproven;
 
 use super::records::Records;
 pub use crate::entry::FenceRecord;
 pub(crate) use briefing::RESOURCE_NAMES;
 use proven::Proven;
+use unproven::UnprovenTakeovers;
 
 use crate::{
     entry::{Grade, Member, Worth},
@@ -202,6 +204,8 @@ pub struct Replicated {
     pub(crate) plain_majority: bool,
     /// The last value of `takeover-without-fencing`.
     pub(crate) without_fencing: Choice,
+    /// The lost nodes whose resources have been taken over without a proof.
+    pub(crate) unproven: UnprovenTakeovers,
 }
 
 /// The reason for a quarantine in which nothing of the state is trusted (safety.md, 18). Snapshots hold these words.
@@ -269,6 +273,8 @@ pub struct Snapshot {
     plain_majority: bool,
     #[serde(default, skip_serializing_if = "Choice::is_wait")]
     without_fencing: Choice,
+    #[serde(default, skip_serializing_if = "UnprovenTakeovers::is_empty")]
+    unproven: UnprovenTakeovers,
 }
 
 /// Why a snapshot was rejected.
@@ -321,6 +327,7 @@ impl Default for Replicated {
             fixed_positions: Vec::new(),
             plain_majority: false,
             without_fencing: Choice::Wait,
+            unproven: UnprovenTakeovers::default(),
         }
     }
 }
@@ -351,6 +358,7 @@ impl Replicated {
         let entry = removal.as_ref().unwrap_or(entry);
         let has_changed = self.apply_content(index, entry);
         self.sort_members();
+        self.unproven.apply(entry, &self.members);
         self.trace_lineage(entry, is_of_remote || only_forgets);
         self.trace_quorum(entry);
         self.without_fencing = self.choice_with(&self.cib);
@@ -371,6 +379,7 @@ impl Replicated {
             | Entry::RebootEnded { .. }
             | Entry::RebootOpened { .. }
             | Entry::TakeoverForgotten { .. }
+            | Entry::UnprovenTakeover { .. }
             | Entry::Sbd { .. } => {}
             Entry::Miswired(miswiring) => self.blamed.add(miswiring),
             Entry::FeatureLevel { level } => {
@@ -802,6 +811,7 @@ impl Replicated {
             fixed_positions: self.fixed_positions.clone(),
             plain_majority: self.plain_majority,
             without_fencing: self.without_fencing,
+            unproven: self.unproven.clone(),
         };
         serde_json::to_vec(&snapshot).unwrap_or_default()
     }
@@ -861,6 +871,7 @@ impl Replicated {
             fixed_positions: s.fixed_positions,
             plain_majority: s.plain_majority,
             without_fencing: s.without_fencing,
+            unproven: s.unproven,
         };
         state.sort_members();
         state.proven.complete(&state.fencing, &state.cib);

@@ -47,6 +47,17 @@ pub(crate) enum Reach {
     },
 }
 
+/// Whether a host has been silent ever since the last heartbeat of its daemon.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Silence {
+    /// No probe has had an answer so far.
+    Unbroken,
+    /// That lasted for the failure timeout: a probe had no answer after the peer was lost.
+    Confirmed,
+    /// The host has answered sooner, or its daemon has announced its end, or was never heard.
+    Broken,
+}
+
 /// What this node knows about one peer.
 #[derive(Clone, Debug)]
 pub(crate) struct Peer {
@@ -92,6 +103,8 @@ pub(crate) struct Peer {
     /// Its host has answered without its daemon: nobody stops anything there, even if the host is silent later. Only a
     /// heartbeat or the proven end of its life takes that back.
     unattended: bool,
+    /// What its host has done since the last heartbeat.
+    silence: Silence,
     lateness: Lateness,
     /// The id of another boot whose life number is not higher, and since when only that boot has sent heartbeats.
     restored: Option<(String, u64)>,
@@ -401,6 +414,7 @@ impl Membership {
         peer.host = None;
         peer.asked_ms = None;
         peer.unattended = false;
+        peer.silence = Silence::Unbroken;
         if beat.coordinator.as_ref() == Some(from)
             && self.next_beat_ms <= now_ms + self.settings.heartbeat_interval_ms / 2
         {
@@ -463,6 +477,7 @@ impl Membership {
         // The port of a daemon that hangs still accepts connections.
         let hangs = finding == HostFinding::DaemonBack && matches!(peer.reach, Reach::Lost { .. });
         peer.unattended |= finding == HostFinding::HostLives || hangs;
+        peer.note_finding(finding);
         if peer.closed_ms.take().is_none() {
             if finding == HostFinding::HostLives && peer.reach == Reach::Up {
                 self.link_closed(now_ms, node, out);
@@ -500,6 +515,7 @@ impl Membership {
     ) -> Option<Event> {
         let peer = self.peers.get_mut(node)?;
         let wait_ms = back_in_ms.min(self.settings.daemon_grace_ms);
+        peer.silence = Silence::Broken;
         peer.reach = Reach::DaemonDown {
             until_ms: now_ms + wait_ms,
         };
@@ -580,6 +596,25 @@ impl Membership {
                 && p.asked_ms.is_some_and(|at| at >= since_ms)
                 && p.host == Some(HostFinding::Silent)
         })
+    }
+
+    /// Whether the host of a lost peer seems to have booted without the cluster. It fell silent while its daemons ran, stayed silent
+    /// for the failure timeout, and refused every port when it was probed at `since_ms` or later.
+    pub(crate) fn seems_rebooted(&self, node: &str, since_ms: u64) -> bool {
+        self.peer(node).is_some_and(|p| {
+            !p.unattended
+                && p.silence == Silence::Confirmed
+                && p.asked_ms.is_some_and(|at| at >= since_ms)
+                && matches!(p.host, Some(HostFinding::AllRefused | HostFinding::Reset))
+        })
+    }
+
+    /// Counts a peer as lost at once, unless it is heard or its daemon is expected back.
+    pub(crate) fn stop_waiting_for(&mut self, node: &str) {
+        let peer = self.peers.get_mut(node);
+        if let Some(peer) = peer.filter(|p| p.reach == Reach::Unknown) {
+            peer.reach = Reach::Lost { proven: false };
+        }
     }
 
     /// Probes the host of a lost peer, and repeats that after a while.
@@ -842,6 +877,16 @@ impl Peer {
         newer.is_some_and(|life| Some(&life.id) != known && !self.is_copy(life))
     }
 
+    fn note_finding(&mut self, finding: HostFinding) {
+        // A peer that is lost for not answering a query has not been silent.
+        let is_lost = self.reach == (Reach::Lost { proven: false }) && self.unproven_ms.is_none();
+        self.silence = match (self.silence, finding) {
+            (Silence::Unbroken, HostFinding::Silent) if is_lost => Silence::Confirmed,
+            (known, HostFinding::Silent) | (known @ Silence::Confirmed, _) => known,
+            _ => Silence::Broken,
+        };
+    }
+
     fn speaks(&mut self, now_ms: u64) {
         (self.heard_ms, self.spoke_ms, self.silent_since_ms) = (now_ms, now_ms, now_ms);
     }
@@ -889,6 +934,7 @@ impl Peer {
             host: None,
             asked_ms: None,
             unattended: false,
+            silence: Silence::Broken,
             restored: None,
             lateness: Lateness::default(),
         }

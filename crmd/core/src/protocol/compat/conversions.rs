@@ -76,6 +76,7 @@ conversions! {
         new @ (Self::RebootOpened { .. } | Self::RebootEnded { .. } | Self::TakeoverForgotten { .. }) => {
             new.written_for(LAST_WITHOUT_SUCCESSORS).released()?
         }
+        Self::UnprovenTakeover { .. } => return None,
     }
 }
 

@@ -9,6 +9,7 @@ use crate::{
     pause::PauseChange,
     record::Record,
     tolerance::Tolerance,
+    unfenced::Ground,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -264,6 +265,17 @@ pub enum Entry {
     TakeoverForgotten {
         /// The node.
         node: NodeName,
+    },
+    /// The resources of a lost node count as stopped, although nothing proves that the node is down (safety.md, 27). From feature
+    /// level 7.
+    #[non_exhaustive]
+    UnprovenTakeover {
+        /// The lost node.
+        node: NodeName,
+        /// The life in which it is admitted. The entry is void if that life has ended.
+        life: Life,
+        /// Why no proof is needed.
+        ground: Ground,
     },
 }
 

@@ -247,7 +247,8 @@ fn a_short_term_does_not_end_a_doubt() {
     assert!(stage.node.view(stage.moment()).doubts["b"].contains("svc"));
 }
 
-/// 27: fencing is disabled and c is lost. Only the coordinator probes its host, so a member shows what the coordinator concludes.
+/// 27: fencing is disabled and c is lost. Below feature level 7 the log has no record of the takeover, so a member shows what the
+/// coordinator concludes.
 #[test]
 fn a_member_shows_a_lost_node_as_its_coordinator_does() {
     const STOPPED: &str = "private:systole-taken-for-stopped";
@@ -266,7 +267,11 @@ fn a_member_shows_a_lost_node_as_its_coordinator_does() {
         (marks, c.waits)
     };
     let [coordinator, mut member] = [(); 2].map(|()| {
-        let mut stage = Stage::serving();
+        let mut stage = Stage::new();
+        stage.node.support_only(crmd_core::level::Level::SIX);
+        stage.obey = true;
+        stage.lead(TERM);
+        stage.pass(1_000);
         stage.ask(option("stonith-enabled", "false"));
         stage
     });

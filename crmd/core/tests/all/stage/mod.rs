@@ -15,6 +15,7 @@ use crmd_core::{
     message::{Beat, Message, NodeStatus, Order, OrderKind},
     request::{CibChange, Request, Response},
     settings::Settings,
+    v2,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -336,7 +337,7 @@ impl Stage {
     }
 
     pub(crate) fn tell(&mut self, input: Input) {
-        self.node.handle(self.moment(), input);
+        self.node.take(self.moment(), input.into());
         self.carry_out_all();
     }
 
@@ -355,8 +356,22 @@ impl Stage {
 
     fn carry_out_all(&mut self) {
         assert_eq!(self.node.check_invariants(), Ok(()));
-        while let Some(command) = self.node.poll_command() {
-            self.carry_out(command);
+        while let Some(command) = self.node.next_command() {
+            if let Some(command) = command.clone().released() {
+                self.carry_out(command);
+            } else if let v2::Command::Propose { entry, .. } = command {
+                self.commit_unreleased(entry);
+            }
+        }
+    }
+
+    /// Commits an entry that the released type cannot hold, unless the log stalls.
+    fn commit_unreleased(&mut self, entry: v2::Entry) {
+        if !self.stalls {
+            self.index += 1;
+            let input = v2::Input::applied(self.index, entry);
+            self.node.take(self.moment(), input);
+            self.carry_out_all();
         }
     }
 

@@ -1,0 +1,165 @@
+//! The cluster's own fencing never leaves every node off (safety.md, 48).
+
+#![allow(clippy::unwrap_used, reason = "nothing here but tests")]
+
+use crate::stage::{self, Stage, change};
+use crmd_core::{
+    entry::{Entry, Grade},
+    input::{FenceOutcome, Input},
+    request::Request,
+    settings::Settings,
+};
+
+/// The coordinator a runs r, and b and c each have a resource of their own. No device answers, and nobody takes the lead.
+fn serving(mut stage: Stage) -> Stage {
+    stage.ask(stage::resource());
+    stage.ask(stage::prefers("a"));
+    for node in stage.heard.clone() {
+        let xml = format!(
+            r#"<primitive id="on-{node}" class="ocf" provider="heartbeat" type="Dummy"><meta_attributes id="m-{node}">
+            <nvpair id="off-{node}" name="target-role" value="Stopped"/></meta_attributes></primitive>"#
+        );
+        stage.ask(change("create", "resources", &xml));
+    }
+    stage.pass(2_000);
+    assert_eq!(stage.starts().last(), Some(&"a"));
+    stage
+}
+
+fn three() -> Stage {
+    let mut stage = Stage::serving();
+    stage.ask(stage::options());
+    stage.ask(stage::device());
+    serving(stage)
+}
+
+fn stop_fails_on(stage: &mut Stage, node: &str) {
+    if node == "a" {
+        stage.stuck.insert("r");
+        let off = r#"<rsc_location id="off" rsc="r" node="a" score="-INFINITY"/>"#;
+        return stage.ask(change("create", "constraints", off));
+    }
+    let history = format!(
+        r#"<lrm_resource id="on-{node}" class="ocf" provider="heartbeat" type="Dummy"><lrm_rsc_op id="on-{node}_last_0" operation="stop"
+        interval="0" call-id="9" rc-code="1" op-status="0" transition-key="1:1:0:x" transition-magic="0:1;1:1:0:x"/></lrm_resource>"#
+    );
+    let status = stage.statuses.entry(node.to_owned()).or_default();
+    status.stamp.sequence += 1;
+    status.resources.insert(format!("on-{node}"), history);
+    stage.publish(node);
+}
+
+/// The device reports the last target as off, and never answers the order to switch it on.
+fn switches_off(stage: &mut Stage, node: &str) {
+    stage.heard.remove(node);
+    let outcome = FenceOutcome::Confirmed {
+        grade: Grade::VerifiedOff,
+        device: "power".to_owned(),
+        by: "a".into(),
+        tried: String::new(),
+    };
+    let intent = stage.fenced_intent.clone();
+    stage.tell(Input::FenceDone { intent, outcome });
+}
+
+fn fence(target: &str) -> Request {
+    Request::Fence {
+        target: target.into(),
+        action: "reboot".to_owned(),
+        timeout_ms: 60_000,
+        origin: "root".to_owned(),
+    }
+}
+
+#[test]
+fn two_nodes_do_not_fence_each_other_at_once() {
+    for [first, second] in [["a", "b"], ["b", "a"]] {
+        let mut stage = serving(Stage::pair());
+        stop_fails_on(&mut stage, first);
+        stage.pass(3_000);
+        stop_fails_on(&mut stage, second);
+        stage.pass(20_000);
+        assert_eq!(stage.fenced, [first]);
+        let concerns = stage.node.view(stage.moment()).concerns;
+        let waits = format!("{second} must be fenced, but it may have to switch {first} on");
+        let is_told = concerns.iter().any(|it| it.what.starts_with(&waits));
+        assert!(is_told, "{concerns:?}");
+    }
+}
+
+#[test]
+fn a_node_is_fenced_only_after_it_has_switched_another_on_again() {
+    let mut stage = three();
+    stop_fails_on(&mut stage, "b");
+    stage.pass(1_000);
+    stop_fails_on(&mut stage, "a");
+    switches_off(&mut stage, "b");
+    stage.pass(20_000);
+    assert_eq!([&stage.fenced, &stage.opened], [&["b"]; 2]);
+
+    let outcome = FenceOutcome::Confirmed {
+        grade: Grade::VerifiedOff,
+        device: "power".to_owned(),
+        by: "a".into(),
+        tried: String::new(),
+    };
+    let intent = stage.fenced_intent.clone();
+    stage.tell(Input::FenceDone { intent, outcome });
+    stage.pass(5_000);
+    assert_eq!(stage.fenced, ["b", "a"]);
+}
+
+#[test]
+fn other_nodes_are_fenced_side_by_side_while_the_coordinator_stays_running() {
+    let mut stage = three();
+    stop_fails_on(&mut stage, "b");
+    stop_fails_on(&mut stage, "c");
+    stage.pass(1_000);
+    stop_fails_on(&mut stage, "a");
+    stage.pass(20_000);
+    assert_eq!(stage.fenced, ["b", "c"]);
+}
+
+#[test]
+fn a_lost_node_and_a_request_are_not_postponed() {
+    let mut stage = three();
+    stop_fails_on(&mut stage, "a");
+    stage.pass(3_000);
+    stage.ask(fence("b"));
+    stage.heard.remove("c");
+    stage.pass(Settings::default().failure_timeout_ms + 3_000);
+    assert_eq!(stage.fenced, ["a", "b", "c"]);
+}
+
+#[test]
+fn an_order_that_has_waited_for_a_successor_yields_to_a_request() {
+    let mut stage = serving(Stage::pair());
+    stop_fails_on(&mut stage, "a");
+    stage.pass(500);
+    stage.ask(fence("b"));
+    stage.pass(20_000);
+    assert_eq!(stage.fenced, ["b"]);
+}
+
+#[test]
+fn the_order_of_an_earlier_coordinator_counts_although_it_is_called_off() {
+    let mut stage = serving(Stage::pair());
+    let (term, leader) = (stage.term + 1, None);
+    stage.tell(Input::Leader { term, leader });
+    stage.apply(Entry::FenceIntent {
+        intent: "b-1-1:resources".to_owned(),
+        target: "b".into(),
+        life_number: 1,
+        action: "reboot".to_owned(),
+        deadline_s: stage.moment().wall_s + 60,
+        origin: "the cluster: a stop has failed".to_owned(),
+    });
+    stage.lead(term + 1);
+    stage.pass(1_000);
+    assert!(stage.node.replicated().intents.is_empty());
+    stop_fails_on(&mut stage, "a");
+    stage.pass(50_000);
+    assert!(stage.fenced.is_empty());
+    stage.pass(20_000);
+    assert_eq!(stage.fenced, ["a"]);
+}
