@@ -760,7 +760,6 @@ impl Answer {
             .as_ref()
             .map_or_else(Vec::new, |l| l.notes(policy, is_told, &fencing.unproven));
         notes.extend(forecast.map(takeover::Forecast::note));
-        notes.extend(live.and_then(|live| takeover::unproven(live, rules?)));
         notes.splice(..0, copies::risks(cib));
         // A file does not say who votes, and knows no witness.
         let rooms = match live.is_some() && cluster.quorum && !is_limited {

@@ -95,24 +95,6 @@ pub fn of_cluster(
     Some(forecast)
 }
 
-/// Returns the note on a node of a pair whose services the other has taken over without a proof.
-pub(super) fn unproven(live: &NodeView, rules: Rules) -> Option<Problem> {
-    rules
-        .unfenced
-        .filter(|it| it.pair_goes_on && live.quorate)?;
-    let mut members = live.members.iter();
-    let lost = members.find(|it| it.state == "lost" && it.waits.is_none())?;
-    let node = &lost.node;
-    Some(problem(
-        format!(
-            "Nothing has proven that {node} is off. If it is only cut off, the services run twice now."
-        ),
-        format!(
-            "bring it back; or, if you have seen that it is off: stonith_admin --confirm {node}"
-        ),
-    ))
-}
-
 /// Returns the forecast for a new cluster with default settings, given the document in which its resources run.
 #[must_use]
 pub fn of_document(cib: &Element, has_witness: bool, now_s: i64) -> Option<Forecast> {
@@ -154,7 +136,7 @@ impl Scene<'_> {
             ),
             NoQuorum::Ignore if self.continues || !self.is_pair => after(
                 self.times.loss_ms,
-                &format!("{RUNS_TWICE} ({policy}=ignore)."),
+                &format!("{RUNS_TWICE} ({policy}=ignore).{}", self.harm()),
                 format!("to wait for its stops, or for you: {usual_policy}"),
             ),
             _ if self.is_pair => self.of_pair(),
@@ -172,16 +154,13 @@ impl Scene<'_> {
         let ignores = self.options.no_quorum == NoQuorum::Ignore;
         if let Some(service) = self.stakes.with_data.first().filter(|_| !ignores) {
             let why = format!("nothing can fence it, and {service} counts as having data");
-            return never(&why, self.to_fence());
+            return never(&why, self.to_fence() + &self.to_ignore_quorum(service));
         }
         if self.stakes.could_fence && !ignores {
             return never("fencing is disabled", self.to_fence());
         }
         let (mut why, mut commands) = ("nothing can fence it".to_owned(), Vec::new());
-        if !self.continues {
-            let name = LOST_VOTER_POLICY.name;
-            commands.push(format!("crm_attribute -n {name} -v continue"));
-        }
+        commands.extend(self.to_continue());
         if self.choice != Choice::TwoNode && !ignores {
             commands.push(choose(Choice::TwoNode));
         }
@@ -200,19 +179,22 @@ impl Scene<'_> {
             None => left_running(),
             Some(_) => after(
                 self.times.loss_ms,
-                &format!("{RUNS_TWICE}. A node that boots alone starts nothing."),
+                &format!(
+                    "{RUNS_TWICE}. A node that boots alone starts nothing. {}",
+                    self.exception()
+                ),
                 format!("to wait for you instead: {}", choose(Choice::Majority)),
             ),
         }
     }
 
     fn of_majority(&self, stops_ms: u64) -> Forecast {
-        let (terms, name) = (self.terms(), TAKEOVER_WAIT_LIMIT.name);
+        let terms = self.terms();
         let wait_ms = |unseen| {
             let ms = terms.wait_ms(self.times, stops_ms, unseen);
             ms.max(self.times.loss_ms)
         };
-        let is_cut_short = terms.is_brief() || terms.limit_ms().is_some();
+        let is_cut_short = terms.is_brief() || terms.limit_in_force_ms().is_some();
         let mut text = match is_cut_short {
             true if wait_ms(0) <= self.times.quiet_ms => {
                 "If it is only cut off, it may not even have begun to stop them by then, so they run twice."
@@ -221,10 +203,8 @@ impl Scene<'_> {
             false => "That is how long its stops may take.",
         }
         .to_owned();
-        if let Some(service) = self.stakes.with_data.first().filter(|_| is_cut_short) {
-            text += &format!(" That can destroy the data of {service}.");
-        } else if let Some(units) = self.units().filter(|_| is_cut_short) {
-            text += &format!(" Only you know whether that would harm data of {units}.");
+        if is_cut_short {
+            text += &self.harm();
         }
         let more_s = (wait_ms(self.idle()) - wait_ms(0)) / 1_000;
         if more_s > 0 {
@@ -232,20 +212,74 @@ impl Scene<'_> {
                 " For the coordinator, add {more_s} s, because it may have started what is stopped now."
             );
         }
-        let next = match terms.limit_ms() {
-            Some(_) => format!("to lift the limit: crm_attribute -n {name} -D"),
-            None => {
-                let least_s = (self.times.quiet_ms + LEAST_FOR_STOPS_MS) / 1_000;
-                let limit_s = (wait_ms(0) / 2_000).min(30).max(least_s);
-                let data = self.stakes.with_data.first();
-                let harm = data.map(|it| format!(" and destroy the data of {it}"));
-                format!(
-                    "to wait less, at the risk that slower stops overlap with the starts{}: crm_attribute -n {name} -v {limit_s}s",
-                    harm.unwrap_or_default()
-                )
+        if terms.limit_ms() != terms.limit_in_force_ms() {
+            let name = TAKEOVER_WAIT_LIMIT.name;
+            text += &format!(" {name} does not apply, because the cluster could fence.");
+        }
+        let text = format!("{text} {}", self.exception());
+        after(wait_ms(0), &text, self.to_change_wait(wait_ms(0)))
+    }
+
+    /// The sentence on what running twice would cost, after a space. It is empty if nothing may have data.
+    fn harm(&self) -> String {
+        match (self.stakes.with_data.first(), self.units()) {
+            (Some(service), _) => format!(" That can destroy the data of {service}."),
+            (None, Some(units)) => {
+                format!(" Only you know whether that would harm data of {units}.")
+            }
+            (None, None) => String::new(),
+        }
+    }
+
+    /// The sentence on when the cluster waits all the same (safety.md, 27).
+    fn exception(&self) -> String {
+        let cases = match self.terms().is_brief() {
+            true => format!(
+                "they were killed or hang, or it reboots within {} s and does not start them",
+                self.times.loss_ms.div_ceil(1_000)
+            ),
+            false => {
+                "they were killed or hang, or it has rebooted and does not start them".to_owned()
             }
         };
-        after(wait_ms(0), &text, next)
+        format!(
+            "The services wait for you if the lost host answers without the cluster's daemons, because {cases}."
+        )
+    }
+
+    /// The advice for a majority that waits this long. A limit is never advised where it could destroy data, or would not apply.
+    fn to_change_wait(&self, wait_ms: u64) -> String {
+        let name = TAKEOVER_WAIT_LIMIT.name;
+        if self.terms().limit_in_force_ms().is_some() {
+            return format!("to lift the limit: crm_attribute -n {name} -D");
+        }
+        if !self.stakes.are_low() {
+            return format!("to wait less, {}", self.to_fence());
+        }
+        let least_s = (self.times.quiet_ms + LEAST_FOR_STOPS_MS) / 1_000;
+        let limit_s = (wait_ms / 2_000).min(30).max(least_s);
+        format!(
+            "to wait less, at the risk that slower stops overlap with the starts: crm_attribute -n {name} -v {limit_s}s"
+        )
+    }
+
+    /// The command without which one node of a pair does not go on alone, if that is needed.
+    fn to_continue(&self) -> Option<String> {
+        let name = LOST_VOTER_POLICY.name;
+        (!self.continues).then(|| format!("crm_attribute -n {name} -v continue"))
+    }
+
+    /// The second choice of a pair with data, as the rest of a sentence. It is empty if the pair only has to enable its fencing.
+    fn to_ignore_quorum(&self, service: &str) -> String {
+        if self.stakes.could_fence {
+            return String::new();
+        }
+        let ignore = format!("crm_attribute -n {} -v ignore", NO_QUORUM_POLICY.name);
+        let commands = Vec::from_iter(self.to_continue().into_iter().chain([ignore]));
+        format!(
+            "; or, if you accept that a cut of the network can then destroy the data of {service}: {}",
+            commands.join(" && ")
+        )
     }
 
     fn to_fence(&self) -> String {
@@ -319,6 +353,7 @@ mod tests {
     const ADDRESS: &str = r#"class="ocf" provider="heartbeat" type="IPaddr2""#;
     const UNIT: &str = r#"class="systemd" type="asterisk""#;
     const DISK: &str = r#"class="ocf" provider="heartbeat" type="Filesystem""#;
+    const DEVICE: &str = r#"class="stonith" type="fence_ipmilan""#;
     const TWO_NODE: &str = "takeover-without-fencing=two-node";
 
     /// The forecast for one resource that has 100 s to stop.
@@ -352,13 +387,29 @@ mod tests {
             (3, ADDRESS, "", Some(111), "takeover-wait-limit -v 30s"),
             (3, ADDRESS, TWO_NODE, Some(31), "they run twice"),
             (3, UNIT, TWO_NODE, Some(31), "would harm data of r"),
+            (3, ADDRESS, TWO_NODE, Some(31), "reboots within 7 s"),
             (3, DISK, TWO_NODE, Some(111), "its stops may take"),
+            (3, DISK, TWO_NODE, Some(111), "or it has rebooted"),
             (
                 3,
                 DISK,
                 "stall-tolerance=30s",
                 Some(135),
-                "data of r: crm_attribute -n takeover-wait-limit -v 39s",
+                "to wait less, set up fencing: systole fence setup",
+            ),
+            (
+                3,
+                ADDRESS,
+                "stall-tolerance=30s",
+                Some(135),
+                "takeover-wait-limit -v 39s",
+            ),
+            (
+                3,
+                DEVICE,
+                limited,
+                Some(111),
+                "takeover-wait-limit does not apply",
             ),
             (
                 3,
@@ -373,7 +424,28 @@ mod tests {
             (2, ADDRESS, TWO_NODE, Some(8), "boots alone starts nothing"),
             (2, ADDRESS, limited, None, "fencing -v two-node"),
             (2, UNIT, TWO_NODE, None, "failed: systole fence waive"),
-            (2, DISK, TWO_NODE, None, "systole fence setup"),
+            (2, ADDRESS, TWO_NODE, Some(8), "if the lost host answers"),
+            (
+                2,
+                DISK,
+                TWO_NODE,
+                None,
+                "systole fence setup; or, if you accept",
+            ),
+            (
+                2,
+                DISK,
+                "",
+                None,
+                "data of r: crm_attribute -n no-quorum-policy -v ignore",
+            ),
+            (
+                2,
+                DISK,
+                "no-quorum-policy=ignore",
+                Some(8),
+                "destroy the data of r",
+            ),
         ] {
             let found = forecast(nodes, agent, options);
             let text = found.clone().note().to_string();
