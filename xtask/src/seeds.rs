@@ -12,10 +12,12 @@ const OUTAGES: &str =
     "shutdown,stop,crash,boot,cut,heal,standby,online,maintain,resume,change,revoke,confirm,lift";
 
 /// Series that begin with seed 1, so that the verdict on a commit can be repeated.
-const FIXED: [(&str, &str); 6] = [
+const FIXED: [(&str, &str); 8] = [
     ("sim", "--runs 100"),
     ("sim", "--runs 16 --broken-agent"),
     ("sim", "--runs 16 --twist SlowOperations"),
+    ("sim", "--runs 16 --twist FailingStops"),
+    ("sim", "--runs 16 --twist Takeovers"),
     ("sim-shell", "--runs 2"),
     ("sim-shell", "--runs 1 --twice"),
     ("sim-shell", "--runs 1 --damage"),
@@ -29,10 +31,11 @@ const FURTHER: [(&str, &str); 3] = [
 ];
 
 /// Series of `--full`, which begin with a new seed each time.
-const NEW: [(&str, &str); 5] = [
+const NEW: [(&str, &str); 6] = [
     ("sim", "--runs 200"),
     ("sim", "--runs 40 --broken-agent"),
     ("sim", "--runs 100 --twist Administrator"),
+    ("sim", "--runs 100 --twist Takeovers"),
     ("sim", "--runs 100 --remotes"),
     ("sim-shell", "--runs 4"),
 ];

@@ -185,6 +185,24 @@ pub enum ActualEvent {
     FencedInPause(NodeName),
     /// A fence device has cut the power of a running node.
     Shot(Place),
+    /// That was the cluster's own decision, because a resource had failed on a node that still answered.
+    ShotForFailure(Place),
+    /// A reboot has switched its target off, and the machine that was to switch it on again is gone.
+    LeftOff {
+        /// The target.
+        place: Place,
+        /// The machine that has sent the "off".
+        by: Place,
+        /// Whether no member has power, or is booting.
+        are_all_off: bool,
+    },
+    /// The options allow these resources to run twice until then.
+    MayRunTwice {
+        /// The resources.
+        resources: Vec<String>,
+        /// The end of that time.
+        until_ms: u64,
+    },
     /// A device was fired at this life, and hit another machine or broke off the next boot.
     ShotInVain(Place),
     /// The cluster distrusts the device of this node, which is sound.

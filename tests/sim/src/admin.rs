@@ -115,6 +115,9 @@ impl World<'_> {
         if !self.universe.is_fencing() {
             requests.push(option("stonith-enabled", "false"));
         }
+        if self.universe.twist == Twist::Takeovers {
+            requests.push(self.choice_of_takeover());
+        }
         if self.universe.twist == Twist::SlowFencing {
             requests.push(option("stonith-timeout", "60s"));
         }
@@ -131,7 +134,11 @@ impl World<'_> {
             option("maintenance-mode", "false"),
             option("stop-all-resources", "false"),
             change("replace", "rsc_defaults", defaults),
-            section(&self.names(), self.universe.device, &self.wanted),
+            section(
+                &self.names(),
+                self.universe.configured_device(),
+                &self.wanted,
+            ),
         ]);
         requests.into_iter().map(Step::Ask).collect()
     }

@@ -73,7 +73,7 @@ impl World<'_> {
             Some(took_ms) => (End::Well, took_ms),
             None => self.fate(&action),
         };
-        let end = match self.meets_broken_agent(node, &action) {
+        let end = match self.meets_broken_agent(node, &action) || self.is_broken_stop(&action) {
             true => End::Failing,
             false => end,
         };

@@ -77,6 +77,10 @@ pub enum Twist {
     OtherDevices,
     /// An administrator joins, removes and reinstalls machines, renews keys and restores disks, while others are away or cut off.
     Administrator,
+    /// The same without a fence device, and with `takeover-without-fencing`. A resource with data comes and goes.
+    Takeovers,
+    /// A stop fails on every node, after every boot. A third of the universes with the administrator have that too.
+    FailingStops,
     /// Operations take minutes beside services that are related to nothing, and orders and reports are delayed. No seed chooses it.
     SlowOperations,
 }
@@ -103,6 +107,8 @@ impl Twist {
         Self::Ignored,
         Self::OtherDevices,
         Self::Administrator,
+        Self::Takeovers,
+        Self::FailingStops,
         Self::SlowOperations,
     ];
 
@@ -117,8 +123,8 @@ impl Twist {
             Self::Miswired | Self::SlowMachines | Self::LastVoters | Self::HungDisk => {
                 Some(Course::Storm)
             }
-            Self::Administrator | Self::SlowOperations => Some(Course::Storm),
-            Self::Ignored => Some(Course::Unfenced),
+            Self::Administrator | Self::FailingStops | Self::SlowOperations => Some(Course::Storm),
+            Self::Ignored | Self::Takeovers => Some(Course::Unfenced),
             Self::CutStarts | Self::Parted | Self::Twice | Self::Disabled => Some(Course::Unfenced),
         }
     }
@@ -137,6 +143,7 @@ impl Twist {
                 | Self::HungDisk
                 | Self::OtherDevices
                 | Self::Administrator
+                | Self::Takeovers
         )
     }
 
@@ -155,7 +162,9 @@ impl Twist {
             (Course::Storm, 74..79) => Self::HungDisk,
             (Course::Storm, 79..90) => Self::OtherDevices,
             (Course::Storm, 90..95) => Self::Administrator,
+            (Course::Storm, 95..98) => Self::FailingStops,
             (Course::Unfenced, 60..80) => Self::Ignored,
+            (Course::Unfenced, 80..90) => Self::Takeovers,
             (Course::Unfenced, 0..20) => Self::CutStarts,
             (Course::Unfenced, 20..35) => Self::Parted,
             (Course::Unfenced, 35..45) => Self::Twice,
@@ -238,6 +247,8 @@ pub(crate) struct Universe {
     pub device: Device,
     /// Properties of the network.
     pub network: network::Character,
+    /// Whether a stop is going to fail on every node.
+    pub stops_fail: bool,
     /// Agents that fail, per thousand actions.
     pub agent_fails_permille: u64,
     /// Agents that hang, per thousand actions.
@@ -307,6 +318,7 @@ impl Universe {
             Twist::Halves if usual < 6 && usual != 2 => 4,
             Twist::Halves => 6,
             Twist::SlowOperations => 3 + usize::from(usual == 4 || usual > 5),
+            Twist::Takeovers | Twist::FailingStops if usual > 3 && special.chance(800) => 2,
             Twist::Administrator if usual > 4 => special.range(2, 5) as usize,
             _ => usual,
         };
@@ -341,7 +353,10 @@ impl Universe {
             }
             _ if matches!(
                 twist,
-                Twist::HungDisk | Twist::Administrator | Twist::SlowOperations
+                Twist::HungDisk
+                    | Twist::Administrator
+                    | Twist::FailingStops
+                    | Twist::SlowOperations
             ) =>
             {
                 Device::Sure
@@ -367,13 +382,13 @@ impl Universe {
         let number = match twist {
             Twist::SlowFencing | Twist::SlowMachines => special.below(3),
             Twist::Miswired | Twist::SlowOperations => 0,
-            Twist::LastVoters | Twist::HungDisk if special.chance(400) => 0,
+            Twist::LastVoters | Twist::HungDisk | Twist::FailingStops if special.chance(400) => 0,
             _ => number,
         };
         let minute_ms = rng.range(60_000, 75_000)
             + match twist {
                 Twist::LastVoters => 30_000,
-                Twist::Administrator => 90_000,
+                Twist::Administrator | Twist::Takeovers => 90_000,
                 _ => 0,
             };
         let is_slow_site = twist == Twist::SlowOperations;
@@ -391,7 +406,7 @@ impl Universe {
         let no_quorum_policy = policy(course, rng);
         let no_quorum_policy = match twist {
             Twist::Ignored => "ignore",
-            Twist::SlowOperations => "stop",
+            Twist::SlowOperations | Twist::Takeovers => "stop",
             _ => no_quorum_policy,
         };
         let is_majority_usual = !matches!(twist, Twist::LastVoters | Twist::Halves)
@@ -416,7 +431,11 @@ impl Universe {
                 && matches!(course, Course::Storm | Course::Lasting),
             continues: matches!(
                 twist,
-                Twist::LastVoters | Twist::HungDisk | Twist::Ignored | Twist::Administrator
+                Twist::LastVoters
+                    | Twist::HungDisk
+                    | Twist::Ignored
+                    | Twist::Administrator
+                    | Twist::Takeovers
             ) || plain_majority
                 || !seed.is_multiple_of(7),
             plain_majority,
@@ -433,11 +452,14 @@ impl Universe {
             },
             device,
             network,
+            stops_fail: twist == Twist::FailingStops
+                || twist == Twist::Administrator && seed.is_multiple_of(3),
             agent_fails_permille,
             agent_hangs_permille,
             agent_slow_permille: if is_slow || twist == Twist::SlowFencing {
                 500
-            } else if is_slow_site {
+            } else if is_slow_site || twist == Twist::Takeovers {
+                // The options allow a slow stop to overlap with the start on another node.
                 0
             } else {
                 agent_slow_permille
@@ -477,7 +499,12 @@ impl Universe {
 
     /// Returns whether an administrator works on the members. There is then a spare machine after the others.
     pub(crate) fn has_chores(&self) -> bool {
-        self.is_scripted || self.twist == Twist::Administrator
+        self.is_scripted || matches!(self.twist, Twist::Administrator | Twist::Takeovers)
+    }
+
+    /// Returns the kind of the fence device in the configuration, if it has one.
+    pub(crate) fn configured_device(&self) -> Option<Device> {
+        Some(self.device).filter(|_| self.twist != Twist::Takeovers)
     }
 
     /// Returns whether the cluster may fence at all.

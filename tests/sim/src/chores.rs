@@ -9,6 +9,7 @@ mod keys;
 mod members;
 mod successors;
 mod takeover;
+mod without_fencing;
 
 pub(crate) use disks::Image;
 

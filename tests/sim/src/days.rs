@@ -223,7 +223,11 @@ impl World<'_> {
     fn delete(&mut self) {
         if let Some(gone) = self.wanted.iter().position(|r| !r.present) {
             self.wanted[gone].present = true;
-            let again = section(&self.names(), self.universe.device, &self.wanted);
+            let again = section(
+                &self.names(),
+                self.universe.configured_device(),
+                &self.wanted,
+            );
             self.steps.push_back(Step::Ask(again));
             return;
         }
@@ -250,7 +254,11 @@ impl World<'_> {
         if self.rng.chance(500) {
             self.wanted[which].address = self.rng.range(1, ADDRESSES);
         }
-        let again = section(&self.names(), self.universe.device, &self.wanted);
+        let again = section(
+            &self.names(),
+            self.universe.configured_device(),
+            &self.wanted,
+        );
         self.steps.push_back(Step::Ask(again));
     }
 

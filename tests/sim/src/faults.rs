@@ -68,6 +68,10 @@ impl World<'_> {
             let at_ms = self.rng.below(span_ms / 4);
             self.after(at_ms, Event::Trouble);
         }
+        if self.universe.stops_fail {
+            let at_ms = self.rng.below(span_ms / 2);
+            self.after(at_ms, Event::StopsBreak);
+        }
         if self.universe.twist == Twist::Halves {
             for _ in 0..2 {
                 let at_ms = self.rng.below(span_ms);

@@ -13,6 +13,7 @@ use crate::{
     real_devices::Outlet,
     world::{Event, World},
 };
+use cib::fencing::Purpose as Reason;
 use crmd_core::{
     command::FenceOrder,
     entry::Grade,
@@ -52,6 +53,8 @@ pub(crate) struct Shot {
     by: usize,
     epoch: u64,
     boots: u64,
+    /// The machine that talks to the device, and its boot.
+    sender: (usize, u64),
     fired: bool,
     fails: bool,
 }
@@ -103,7 +106,7 @@ impl World<'_> {
         let fires_ms = order.delay_ms + took_ms.min(order.timeout_ms);
         let boots = self.hosts[by].boots;
         let id = self.fresh();
-        let fired = false;
+        let (fired, sender) = (false, self.sender_of_order(by, target));
         let shot = Shot {
             order,
             target,
@@ -112,6 +115,7 @@ impl World<'_> {
             by,
             epoch,
             boots,
+            sender: (sender, self.hosts[sender].boots),
             fired,
             fails,
         };
@@ -274,6 +278,9 @@ impl World<'_> {
                 shot.fails &= !self.healed;
                 if shot.order.action != "on" && (!shot.fails || half_done) {
                     if let Outlet::Of(machine) = shot.outlet {
+                        if Reason::of(&shot.order.intent) == Some(Reason::Resources) {
+                            self.tell(ActualEvent::ShotForFailure(self.hosts[machine].place()));
+                        }
                         self.cut_power(machine);
                     }
                     if shot.outlet != Outlet::Of(shot.target) {
@@ -388,12 +395,15 @@ impl World<'_> {
             // A device that cut the power and then failed leaves the node off until somebody notices it.
             return;
         }
+        if shot.order.action == "reboot" && self.leaves_off(target, shot.sender) {
+            return self.fence_failed(&shot, "the node that carried it out is gone".to_owned());
+        }
         let is_booting = on && self.hosts[target].boot != 0;
         if shot.order.action != "off" && off && !is_booting {
             self.boot_soon(target);
         }
         if shot.order.action == "reboot" {
-            let order = cib::fencing::Purpose::EndOfReboot.id(&shot.order.intent);
+            let order = Reason::EndOfReboot.id(&shot.order.intent);
             self.ended_reboots.insert((shot.epoch, order));
             let life = self.life_known_to(shot.by, &shot.order.target);
             if life > shot.order.life_number {
@@ -453,8 +463,8 @@ impl World<'_> {
 
     /// Cancels orders that the fencing daemon of a machine had not sent to a device when the machine lost its memory.
     pub(crate) fn forget_shots(&mut self, by: usize) {
-        let boots = self.hosts[by].boots;
+        let (boots, is_sent_at_once) = (self.hosts[by].boots, self.universe.stops_fail);
         self.shots
-            .retain(|_, s| s.by != by || s.boots != boots || s.fired);
+            .retain(|_, s| s.by != by || s.boots != boots || s.fired || is_sent_at_once);
     }
 }

@@ -18,6 +18,7 @@ pub mod configuration;
 mod copies;
 mod days;
 mod effects;
+mod failing_stops;
 mod faults;
 mod fencing;
 mod generations;

@@ -131,7 +131,8 @@ impl World<'_> {
             return took_ms;
         }
         self.clients = false;
-        if self.universe.has_chores() && self.violation.is_none() && self.rng.chance(300) {
+        let may_take_over = self.universe.has_chores() && self.universe.is_fencing();
+        if may_take_over && self.violation.is_none() && self.rng.chance(300) {
             self.lose_all_but_one();
         }
         if self.violation.is_none() {
@@ -162,9 +163,10 @@ impl World<'_> {
         if self.universe.course == Course::Storm && !self.has_slow_site() && self.rng.chance(600) {
             self.pause_fencing();
         }
-        let pass = match self.universe.has_chores() {
-            true => Self::administer,
-            false => Self::pass,
+        let pass = match self.universe.twist {
+            Twist::Takeovers => Self::administer_without_fencing,
+            _ if self.universe.has_chores() => Self::administer,
+            _ => Self::pass,
         };
         pass(self, lasts_ms / 2);
         self.measure();

@@ -186,7 +186,22 @@ pub(crate) fn resources(universe: &Universe, rng: &mut Rng) -> Vec<Resource> {
             node: None,
         }
     };
-    (1..=universe.resources).map(one).collect()
+    let mut all = Vec::from_iter((1..=universe.resources).map(one));
+    if universe.twist == Twist::Takeovers {
+        keep_data_apart(&mut all);
+    }
+    all
+}
+
+/// Leaves only the first resource with data, which is not configured at first. An agent that the cluster does not know counts as
+/// having data, and so does a promotable clone.
+fn keep_data_apart(resources: &mut [Resource]) {
+    for (place, resource) in resources.iter_mut().enumerate() {
+        (resource.reloads, resource.present) = (place == 0, place != 0);
+        if matches!(resource.kind, Kind::Database | Kind::Migrates) {
+            resource.kind = Kind::Single;
+        }
+    }
 }
 
 /// Returns a promotable clone with notifications, as databases use it.
@@ -199,16 +214,17 @@ fn promotable(id: &str, primitive: &str) -> String {
 }
 
 /// Returns the section `resources`, with the fence devices.
-pub(crate) fn section(nodes: &[String], kind: Device, resources: &[Resource]) -> Request {
+pub(crate) fn section(nodes: &[String], kind: Option<Device>, resources: &[Resource]) -> Request {
     let behind_heuristic = |agent| {
         device("fencing", agent, nodes) + &device("fencing-uplink", "fence_heuristics_ping", nodes)
     };
     let mut xml = match kind {
-        Device::Storage => behind_heuristic("fence_scsi"),
-        Device::Message => behind_heuristic("fence_sbd"),
-        Device::Evidence => behind_heuristic("fence_kdump"),
-        Device::Agent => device("fencing", "fence_xvm", nodes),
-        _ => device("fencing", "sim", nodes),
+        Some(Device::Storage) => behind_heuristic("fence_scsi"),
+        Some(Device::Message) => behind_heuristic("fence_sbd"),
+        Some(Device::Evidence) => behind_heuristic("fence_kdump"),
+        Some(Device::Agent) => device("fencing", "fence_xvm", nodes),
+        Some(_) => device("fencing", "sim", nodes),
+        None => String::new(),
     };
     let present = || resources.iter().filter(|r| r.present);
     for resource in present().filter(|r| r.kind != Kind::Member) {

@@ -182,6 +182,8 @@ pub(crate) enum Event {
     },
     /// The trouble of this universe begins.
     Trouble,
+    /// A stop begins to fail on every node.
+    StopsBreak,
     /// The coordinator is cut off while something starts, alone or with others.
     CutStart {
         /// The node.
@@ -314,6 +316,8 @@ pub(crate) struct World<'a> {
     pub(crate) clock_was_set: bool,
     /// An action that always fails on one node.
     pub(crate) broken_agent: Option<BrokenAgent>,
+    /// The resource whose probe and stop fail on every node until the repairs.
+    pub(crate) unstoppable: Option<String>,
     pub(crate) schedule: Schedule<'a>,
     pub(crate) trace: Trace,
     pub(crate) statistics: Statistics,
@@ -365,6 +369,7 @@ impl<'a> World<'a> {
             healed: true,
             clock_was_set: false,
             broken_agent: None,
+            unstoppable: None,
             schedule,
             trace,
             statistics: Statistics::default(),
@@ -538,6 +543,7 @@ impl<'a> World<'a> {
             Event::ClockStep { node, by_s } => self.step_clock(node, by_s),
             Event::Tolerance { ms } => self.change_tolerance(ms),
             Event::Trouble => self.trouble(),
+            Event::StopsBreak => self.break_stops(),
             Event::Outage(step) => self.outage(step),
             Event::FenceIfHung(node) => {
                 if self.hosts[node]

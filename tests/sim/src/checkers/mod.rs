@@ -1,6 +1,7 @@
 //! The checkers. Each checks one guarantee; it is fed with what really happens and never inspects a node.
 
 mod acknowledged_lost;
+mod all_off;
 mod connection_costs;
 mod convergence;
 mod data_lost;
@@ -87,6 +88,7 @@ pub(crate) fn all() -> Vec<Box<dyn Checker>> {
         Box::<stall_costs::StallCosts>::default(),
         Box::<needless_fencing::NeedlessFencing>::default(),
         Box::<loop_of_shots::LoopOfShots>::default(),
+        Box::<all_off::AllOff>::default(),
         Box::<unheard_start::UnheardStart>::default(),
         Box::<unanswered::Unanswered>::default(),
         Box::<growth::Growth>::default(),

@@ -8,6 +8,33 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Debug, Default)]
 pub(super) struct NeverActiveTwice {
     active: BTreeMap<String, BTreeSet<(Place, String)>>,
+    /// Until when the options allow each resource to run twice.
+    excused_until_ms: BTreeMap<String, u64>,
+}
+
+impl NeverActiveTwice {
+    fn judge(&self, resource: &str) -> Result<(), String> {
+        let places = self.active.get(resource).filter(|it| it.len() > 1);
+        let Some(places) = places.filter(|_| !self.excused_until_ms.contains_key(resource)) else {
+            return Ok(());
+        };
+        let place = |((node, life), form): &(Place, String)| match form.as_str() {
+            "" => format!("{node} (life {life})"),
+            form => format!("{node} (life {life}, as {form})"),
+        };
+        let list: Vec<_> = places.iter().map(place).collect();
+        Err(format!("{resource} is active on {}", list.join(" and on ")))
+    }
+
+    fn end_excuses(&mut self, now_ms: u64) -> Result<(), String> {
+        let all = self.excused_until_ms.iter();
+        let over = all.filter(|(_, until_ms)| **until_ms <= now_ms);
+        for resource in Vec::from_iter(over.map(|(resource, _)| resource.clone())) {
+            self.excused_until_ms.remove(&resource);
+            self.judge(&resource)?;
+        }
+        Ok(())
+    }
 }
 
 impl Checker for NeverActiveTwice {
@@ -15,7 +42,8 @@ impl Checker for NeverActiveTwice {
         "never-active-twice"
     }
 
-    fn see(&mut self, _now_ms: u64, event: &ActualEvent) -> Result<(), String> {
+    fn see(&mut self, now_ms: u64, event: &ActualEvent) -> Result<(), String> {
+        self.end_excuses(now_ms)?;
         match event {
             ActualEvent::Active {
                 place,
@@ -24,13 +52,15 @@ impl Checker for NeverActiveTwice {
             } => {
                 let places = self.active.entry(resource.clone()).or_default();
                 places.insert((place.clone(), form.clone()));
-                if places.len() > 1 {
-                    let place = |((node, life), form): &(Place, String)| match form.as_str() {
-                        "" => format!("{node} (life {life})"),
-                        form => format!("{node} (life {life}, as {form})"),
-                    };
-                    let list: Vec<_> = places.iter().map(place).collect();
-                    return Err(format!("{resource} is active on {}", list.join(" and on ")));
+                self.judge(resource)?;
+            }
+            ActualEvent::MayRunTwice {
+                resources,
+                until_ms,
+            } => {
+                for resource in resources {
+                    let known_ms = self.excused_until_ms.entry(resource.clone()).or_default();
+                    *known_ms = (*known_ms).max(*until_ms);
                 }
             }
             ActualEvent::Inactive {
@@ -71,6 +101,26 @@ mod tests {
         let history = [active("a", ""), active("b", "")];
         let saw = judge(NeverActiveTwice::default(), &history).unwrap_err();
         assert!(saw.contains("a (life 1) and on b (life 1)"), "{saw}");
+    }
+
+    #[test]
+    fn an_excuse_covers_only_its_resources_and_its_time() {
+        let after_excuse = |resource: &str, until_ms| {
+            let resources = vec![resource.to_owned()];
+            let excuse = ActualEvent::MayRunTwice {
+                resources,
+                until_ms,
+            };
+            let history = [
+                excuse,
+                active("a", ""),
+                active("b", ""),
+                ActualEvent::Healed,
+            ];
+            judge(NeverActiveTwice::default(), &history)
+        };
+        assert_eq!(after_excuse("r", 4), Ok(()));
+        assert!(after_excuse("r", 3).is_err() && after_excuse("other", 4).is_err());
     }
 
     #[test]

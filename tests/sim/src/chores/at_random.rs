@@ -19,14 +19,14 @@ impl World<'_> {
                 }
                 2 => self.unplug(node),
                 0..6 => self.bring_up_some(),
-                _ => self.do_any_chore(),
+                _ => self.do_one_of(&Chore::ALL),
             }
             let pause_ms = self.rng.below(PAUSE_MS);
             self.pass(pause_ms);
         }
     }
 
-    fn bring_up_some(&mut self) {
+    pub(super) fn bring_up_some(&mut self) {
         for node in Vec::from_iter(self.members()) {
             if self.rng.chance(700) {
                 self.bring_up(node);
@@ -35,8 +35,9 @@ impl World<'_> {
     }
 
     /// Chooses the kind first, so that the kinds which fit only one machine get their turn.
-    fn do_any_chore(&mut self) {
+    pub(super) fn do_one_of(&mut self, chores: &[Chore]) {
         let mut possible = self.possible_chores();
+        possible.retain(|(chore, _)| chores.contains(chore));
         let mut kinds: Vec<Chore> = possible.iter().map(|(chore, _)| *chore).collect();
         kinds.dedup();
         let kind = self.rng.pick(&kinds).copied();
