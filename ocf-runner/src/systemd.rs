@@ -14,7 +14,10 @@ pub(crate) fn runs() -> bool {
 
 /// The script that runs a whole operation in one process, so that one timeout covers it and killing that process ends
 /// it.
-const OPERATE: &str = include_str!("systemd.sh");
+const OPERATE: &str = concat!(
+    include_str!("systemd/servers.sh"),
+    include_str!("systemd.sh")
+);
 
 /// The timeout for an operation whose timeout is 0. An agent may take for ever then, but a unit that never becomes
 /// ready really would.
@@ -31,11 +34,15 @@ pub(crate) fn program(systemctl: &Path, action: &Action, unit: &str) -> Option<P
         "monitor" | "status" => "monitor",
         _ => return None,
     };
+    let timeout_ms = match action.timeout_ms {
+        0 => DEFAULT_LIMIT.as_millis(),
+        ms => ms.into(),
+    };
     Some(match systemctl.exists() {
         true => Program::new("/bin/sh")
             .args(["-c", OPERATE])
             .arg(systemctl)
-            .args([verb, unit]),
+            .args([verb, unit, &timeout_ms.to_string()]),
         // Running it fails with an error that names the missing program.
         false => Program::new(systemctl),
     })
@@ -51,6 +58,10 @@ pub(crate) fn monitor_code(output: &str) -> (OcfCode, String) {
     };
     let (load, active) = (value("LoadState"), value("ActiveState"));
     match (load, active) {
+        _ if !value("Lost").is_empty() => (
+            OcfCode::ErrGeneric,
+            "unit is active without its server".to_owned(),
+        ),
         (_, "active" | "reloading" | "refreshing") => (OcfCode::Success, String::new()),
         _ if !value("Left").is_empty() => (OcfCode::ErrGeneric, format!("unit is {active}")),
         (_, "deactivating") => (

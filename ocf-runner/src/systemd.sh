@@ -1,7 +1,7 @@
-# Runs one operation on a systemd unit: $0 systemctl, $1 start|stop|reload|monitor|adopt, $2 the unit.
+# Runs one operation on a systemd unit: $0 systemctl, $1 start|stop|reload|monitor|adopt, $2 the unit, $3 the timeout in ms.
 # The caller's timeout ends it. The last line on standard error is shown to users as the reason.
 export LC_ALL=C
-unit=$2
+verb=$1 unit=$2 timeout_ms=$3
 drop_in=/run/systemd/system/$unit.d/50-systole.conf
 
 # Calls systemctl until systemd answers; the result is in $said and $code. While systemd re-executes itself (on every
@@ -25,7 +25,8 @@ ask() {
 # Asks for the state of the unit, or of the unit $1.
 look() {
 	ask show --property=LoadState,ActiveState,Type,Result,ExecMainStatus,DropInPaths,NeedDaemonReload,Job \
-		--property=ControlGroup,KillMode,ExecMainPID,ConsistsOf,BoundBy,TriggeredBy,Triggers,Requires,Wants,BindsTo -- "${1:-$unit}"
+		--property=ControlGroup,KillMode,ExecMainPID,ConsistsOf,BoundBy,TriggeredBy,Triggers,Requires,Wants,BindsTo \
+		--property=MainPID,RemainAfterExit,SourcePath,SendSIGKILL -- "${1:-$unit}"
 }
 
 # Sets $value to the property $1 of the last answer.
@@ -55,7 +56,7 @@ has_job() {
 # Whether the unit of the last answer has processes that a stop should have ended; their ids are in $left. systemd gives
 # up on them when its own timeout has passed, and calls the unit failed or inactive (safety.md, 38).
 has_processes() {
-	left= wanted='[0-9]*'
+	left= wanted=any
 	case $said in
 	# Such a unit leaves all but its main process running on purpose, as sshd does with its sessions.
 	*KillMode=process*|*KillMode=none*) property ExecMainPID; wanted=$value ;;
@@ -63,12 +64,9 @@ has_processes() {
 	# It is no service. A mount may have started helpers that serve other mounts too.
 	*) return 1 ;;
 	esac
-	property ControlGroup
-	[ -n "$value" ] || return 1
-	for root in /sys/fs/cgroup/unified /sys/fs/cgroup/systemd /sys/fs/cgroup; do
-		[ -d "$root$value" ] || continue
-		left=$(find "$root$value" -name cgroup.procs -exec grep -hx "$wanted" {} + 2>/dev/null | paste -sd ' ' -)
-		break
+	list_members
+	for member in $members; do
+		[ "$wanted" != any ] && [ "$wanted" != "$member" ] || left="${left:+$left }$member"
 	done
 	[ -n "$left" ]
 }
@@ -78,6 +76,7 @@ drain() {
 	while :; do
 		look "$1"
 		if is_down; then
+			end_server "$1"
 			has_processes || return 0
 			echo "systemd has given up stopping $1, but its processes still run: $left" >&2
 		else
@@ -139,6 +138,7 @@ drain_parts() {
 		# A part that is a resource has a stop of its own.
 		! is_resource "$part" || continue
 		drain "$part"
+		forget_server "$part"
 		drain_parts
 	done
 }
@@ -250,9 +250,13 @@ systemctl=$0
 case $1 in
 monitor|adopt)
 	settle
+	judge_calmly
 	printf '%s\n' "$said"
 	[ "$code" = 0 ] || exit "$code"
-	if ! is_down; then
+	if [ -n "$lost" ]; then
+		echo Lost=yes
+		echo "$lost" >&2
+	elif ! is_down; then
 		[ "$1" = monitor ] || adopt
 	elif has_processes; then
 		echo "Left=$left"
@@ -272,6 +276,8 @@ start)
 	case $said in
 	*Type=simple*|*Type=exec*|*Type=idle*) sleep 0.5; settle ;;
 	esac
+	judge_calmly
+	[ -z "$lost" ] || { echo "the unit has started without a server: $lost" >&2; exit 1; }
 	case $said in
 	*ActiveState=inactive*Type=oneshot*|*Type=oneshot*ActiveState=inactive*)
 		echo 'the unit has finished and exited; as a resource it needs RemainAfterExit=yes' >&2 ;;
@@ -292,6 +298,9 @@ stop)
 		trap 'kill $! 2>/dev/null' EXIT
 	fi
 	find_triggers
+	# This brings the records up to date. A unit that has lost its server keeps its record, so its next start must bring one back.
+	judge
+	[ -n "$lost" ] && [ "$lost_unit" = "$unit" ] && [ "$evidence" = proven ] && expects_server=true || expects_server=false
 	while :; do
 		close $triggers
 		if $is_closed; then close "$unit"; else job stop; fi
@@ -302,7 +311,10 @@ stop)
 			close $listeners
 			for listener in $listeners; do drain "$listener"; done
 			drain "$unit"
-			! is_down || exit 0
+			if is_down; then
+				$expects_server || forget_server "$unit"
+				exit 0
+			fi
 		fi
 		said=$why code=$why_code
 		[ "$code" = 0 ] || fail

@@ -19,6 +19,7 @@ const SYSTEMD: &str = "org.freedesktop.systemd1";
 const MANAGER_PATH: &str = "/org/freedesktop/systemd1";
 const MANAGER: &str = "org.freedesktop.systemd1.Manager";
 const UNIT: &str = "org.freedesktop.systemd1.Unit";
+const PROPERTIES: &str = "org.freedesktop.DBus.Properties";
 /// The time that the bus and systemd have for an answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -32,9 +33,9 @@ type Request = (String, Option<String>);
 #[derive(Debug)]
 struct Watched {
     unit: String,
-    /// The unit's object, once systemd has named it. An alias has that of the real unit.
-    path: Option<OwnedObjectPath>,
-    has_ended: bool,
+    /// The objects of the unit and its parts, once systemd has named them, and whether each has ended. An alias has the object of
+    /// the real unit.
+    objects: Vec<(OwnedObjectPath, bool)>,
 }
 
 impl UnitWatcher {
@@ -91,15 +92,8 @@ async fn listen(
                 if watched.get(&resource).is_none_or(|it| it.unit != unit) =>
             {
                 lookups.push(look_up(&bus, unit.clone()));
-                let (path, has_ended) = (None, false);
-                watched.insert(
-                    resource,
-                    Watched {
-                        unit,
-                        path,
-                        has_ended,
-                    },
-                );
+                let objects = Vec::new();
+                watched.insert(resource, Watched { unit, objects });
             }
             _ => {}
         }
@@ -109,9 +103,10 @@ async fn listen(
                 request => next = request,
             },
             Some((unit, found)) = lookups.next() => match found {
-                Ok(path) => {
+                Ok(paths) => {
+                    let objects = Vec::from_iter(paths.into_iter().map(|path| (path, false)));
                     let named = watched.values_mut().filter(|it| it.unit == unit);
-                    named.for_each(|it| it.path = Some(path.clone()));
+                    named.for_each(|it| it.objects.clone_from(&objects));
                 }
                 Err(_) => watched.retain(|_, it| it.unit != unit),
             },
@@ -127,38 +122,57 @@ fn changes_of_units() -> zbus::Result<MatchRule<'static>> {
     MatchRule::builder()
         .msg_type(message::Type::Signal)
         .sender(SYSTEMD)
-        .interface("org.freedesktop.DBus.Properties")
+        .interface(PROPERTIES)
         .member("PropertiesChanged")
         .add_arg(UNIT)
         .build()
 }
 
-async fn look_up(bus: &Connection, unit: String) -> (String, zbus::Result<OwnedObjectPath>) {
-    let answer = bus
-        .call_method(
-            Some(SYSTEMD),
-            MANAGER_PATH,
-            Some(MANAGER),
-            "LoadUnit",
-            &unit,
-        )
-        .await;
-    (unit, answer.and_then(|it| it.body().deserialize()))
+async fn look_up(bus: &Connection, unit: String) -> (String, zbus::Result<Vec<OwnedObjectPath>>) {
+    let objects = async {
+        let own = load(bus, &unit).await?;
+        let mut objects = Vec::new();
+        // The regular monitor also finds a part that has failed, so the unit is watched even if its parts cannot be.
+        for part in parts(bus, &own).await.unwrap_or_default() {
+            objects.extend(load(bus, &part).await);
+        }
+        objects.push(own);
+        Ok(objects)
+    };
+    let objects = objects.await;
+    (unit, objects)
+}
+
+async fn load(bus: &Connection, unit: &str) -> zbus::Result<OwnedObjectPath> {
+    let answer = bus.call_method(
+        Some(SYSTEMD),
+        MANAGER_PATH,
+        Some(MANAGER),
+        "LoadUnit",
+        &unit,
+    );
+    answer.await?.body().deserialize()
+}
+
+/// The units that are `PartOf=` this one.
+async fn parts(bus: &Connection, unit: &OwnedObjectPath) -> zbus::Result<Vec<String>> {
+    let question = (UNIT, "ConsistsOf");
+    let answer = bus.call_method(Some(SYSTEMD), unit, Some(PROPERTIES), "Get", &question);
+    let body = answer.await?.body();
+    let names: Variant<'_> = body.deserialize()?;
+    Ok(names.try_into()?)
 }
 
 /// Reports the end of a unit once, although systemd sends several signals for it.
 fn tell(signal: &Message, watched: &mut BTreeMap<String, Watched>, events: &Events) {
     let header = signal.header();
-    let is_meant = |it: &Watched| {
-        it.path
-            .as_deref()
-            .is_some_and(|path| Some(path) == header.path())
-    };
-    for (resource, unit) in watched.iter_mut().filter(|(_, it)| is_meant(it)) {
-        let Some(has_ended) = has_ended(signal) else {
-            return;
-        };
-        if !std::mem::replace(&mut unit.has_ended, has_ended) && has_ended {
+    for (resource, unit) in watched {
+        let mut objects = unit.objects.iter_mut();
+        if let Some((_, had_ended)) = objects.find(|(path, _)| Some(&**path) == header.path())
+            && let Some(has_ended) = has_ended(signal)
+            && !std::mem::replace(had_ended, has_ended)
+            && has_ended
+        {
             let resource = resource.clone();
             // A closed queue means that the daemon is stopping.
             let _ = events.send(Event::Input(Input::Host(HostEvent::UnitEnded { resource })));
@@ -167,9 +181,11 @@ fn tell(signal: &Message, watched: &mut BTreeMap<String, Watched>, events: &Even
 }
 
 /// A unit whose main process has failed may be "deactivating" for long. If somebody restarts it instead, the monitor waits for that.
+/// A unit that is made from an init script stays active without a process, and is then called "exited".
 fn has_ended(signal: &Message) -> Option<bool> {
     let body = signal.body();
     let (_, changed, _): (&str, HashMap<&str, Variant<'_>>, Vec<&str>) = body.deserialize().ok()?;
-    let state: &str = changed.get("ActiveState")?.try_into().ok()?;
-    Some(matches!(state, "deactivating" | "inactive" | "failed"))
+    let text = |name| <&str>::try_from(changed.get(name)?).ok();
+    let is_down = matches!(text("ActiveState")?, "deactivating" | "inactive" | "failed");
+    Some(is_down || text("SubState") == Some("exited"))
 }

@@ -446,3 +446,167 @@ fn status_names_a_cluster_unit_that_will_not_start_at_boot() {
     hosts.on("beta", "systemctl disable systole");
     eventually("the status names the unit", is_named);
 }
+
+/// An init script that starts this command in the background. Its stop does nothing.
+fn init_script(command: &str) -> String {
+    format!("#!/bin/sh\n[ $1 != start ] || [ -e /run/broken ] || {{ {command} & }} >/dev/null\n")
+}
+
+/// A server on this port.
+fn listener(port: u16) -> String {
+    format!("/usr/bin/systemd-socket-activate --accept --listen 127.0.0.1:{port} /bin/true")
+}
+
+impl Units {
+    fn install_script(&self, name: &str, text: &str) {
+        fs::write(self.0.lab.dir().join("shared/script"), text).unwrap();
+        self.everywhere(&format!(
+            "install -D /run/lab/script /etc/init.d/{name} && systemctl daemon-reload"
+        ));
+    }
+
+    #[track_caller]
+    fn expect(&self, operation: &str, name: &str, code: i32) -> String {
+        let ended = self.force(operation, name, "20s");
+        assert_eq!(ended.code, Some(code), "{operation} {name}: {}", ended.text);
+        ended.text
+    }
+
+    fn signal(&self, signal: &str, command: &str) {
+        let kill = format!("kill -{signal} $(pgrep -fx '{command}')");
+        self.0.on(NODES[0], &kill);
+    }
+
+    fn has_process(&self, command: &str) -> bool {
+        self.0.sh(NODES[0], &format!("pgrep -fx '{command}'")).code == Some(0)
+    }
+
+    /// The script also leaves a child that is no server.
+    fn an_init_script_is_judged_by_its_server(&self) {
+        let server = listener(4701);
+        self.install_script(
+            "old",
+            &init_script(&format!("sleep 4713 & {server} & sleep 0.3; :")),
+        );
+        self.expect("start", "old", 0);
+        self.expect("check", "old", 0);
+        self.signal("STOP", &server);
+        self.expect("stop", "old", 0);
+        assert!(!self.has_process(&server) && self.has_process("sleep 4713"));
+
+        self.expect("start", "old", 0);
+        self.signal("KILL", &server);
+        let told = self.expect("check", "old", 1);
+        assert!(told.contains("no process of the server is left"), "{told}");
+        self.expect("stop", "old", 0);
+        self.signal("KILL", "sleep 4713");
+        self.0.on(NODES[0], "touch /run/broken");
+        let told = self.expect("start", "old", 1);
+        assert!(told.contains("started without a server"), "{told}");
+        self.0.on(NODES[0], "rm /run/broken");
+        self.expect("stop", "old", 0);
+    }
+
+    /// The reload of this unit replaces its server with a process that has yet to listen.
+    fn a_server_may_be_replaced(&self) {
+        let server = listener(4702);
+        self.install("renewed", &format!(
+            "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sh -c '{server} & sleep 0.3'\n\
+             ExecReload=/bin/sh -c 'pkill -fx \"{server}\"; sleep 4714 &'\n"
+        ));
+        self.expect("start", "renewed", 0);
+        for change in ["restart", "reload"] {
+            self.0.on(NODES[0], &format!("systemctl {change} renewed"));
+            self.expect("check", "renewed", 0);
+        }
+        self.signal("KILL", "sleep 4714");
+        self.expect("check", "renewed", 1);
+        self.expect("stop", "renewed", 0);
+    }
+
+    fn a_unit_without_a_server_may_finish_its_work(&self) {
+        self.install_script("job", &init_script("sleep 4715"));
+        for (name, start) in [
+            (
+                "background",
+                "Type=oneshot\nExecStart=/bin/sh -c 'sleep 4715 &'",
+            ),
+            ("foreground", "ExecStart=sleep 4715"),
+            ("job", ""),
+        ] {
+            if !start.is_empty() {
+                self.install(name, &format!("[Service]\nRemainAfterExit=yes\n{start}\n"));
+            }
+            self.expect("start", name, 0);
+            self.signal("TERM", "sleep 4715");
+            self.expect("check", name, 0);
+            self.expect("stop", name, 0);
+        }
+    }
+
+    fn a_unit_that_groups_others_fails_with_them(&self) {
+        let (part, server) = (
+            "[Unit]\nPartOf=all.service\nBefore=all.service\n[Service]\n",
+            listener(4703),
+        );
+        self.install("serves", &format!("{part}ExecStart={server}\n"));
+        self.install("works", &format!("{part}ExecStart=/bin/sleep 4716\n"));
+        self.install("never", &format!("{part}ExecStart=/bin/false\n"));
+        self.install("all", "[Unit]\nWants=serves.service works.service never.service\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sleep 0.3\n");
+        for (signal, command, code) in [
+            ("TERM", "/bin/sleep 4716", 0),
+            ("KILL", "/bin/sleep 4716", 1),
+            ("TERM", &server, 1),
+        ] {
+            self.expect("start", "all", 0);
+            self.signal(signal, command);
+            self.expect("check", "all", code);
+            self.expect("stop", "all", 0);
+        }
+        self.install("all", "[Unit]\nWants=never.service\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sleep 0.3\n");
+        let told = self.expect("start", "all", 1);
+        assert!(told.contains("never.service has failed to start"), "{told}");
+        self.expect("stop", "all", 0);
+    }
+
+    /// The regular monitors are too rare to find these crashes.
+    fn the_cluster_restarts_a_lost_server_at_once(&self) {
+        self.install_script(
+            "old",
+            &init_script(&format!("{} & sleep 0.3; :", listener(4701))),
+        );
+        self.install("all", "[Unit]\nWants=serves.service\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sleep 0.3\n");
+        let both = unit("old", "20s") + &unit("all", "20s");
+        self.0
+            .configure(&both.replace(r#"interval="1s""#, r#"interval="1h""#));
+        self.rest();
+        for server in [listener(4701), listener(4703)] {
+            let find = format!("pgrep -fx '{server}'");
+            let ids = || NODES.map(|node| self.0.sh(node, &find).text);
+            let before = ids();
+            let home = before.iter().position(|it| !it.is_empty()).unwrap();
+            self.0.on(NODES[home], &format!("kill -9 {}", before[home]));
+            eventually("the server runs again", || {
+                let now = ids();
+                now != before && !now.concat().is_empty()
+            });
+            self.rest();
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_unit_is_judged_by_its_processes() {
+    let test = "the processes of units";
+    let Some(hosts) = executable(test).and_then(|program| Hosts::boot(test, &program, &[])) else {
+        return;
+    };
+    hosts.form_cluster("units");
+    let units = Units(hosts);
+    units.an_init_script_is_judged_by_its_server();
+    units.a_server_may_be_replaced();
+    units.a_unit_without_a_server_may_finish_its_work();
+    units.a_unit_that_groups_others_fails_with_them();
+    units.the_cluster_restarts_a_lost_server_at_once();
+}
