@@ -56,6 +56,7 @@ fn remotes_and_guests_come_through_rare_turns() {
             351,
             "an order, and no query, has brought it back from there",
         ),
+        (1799098833, "a refresh hides that its connection runs"),
     ] {
         let outcome = play(seed, &scheduler::schedule_with_causes);
         assert_eq!(outcome.violation, None, "--remotes --seed {seed}: {turn}");

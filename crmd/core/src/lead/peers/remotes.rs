@@ -176,13 +176,21 @@ impl Lead<'_> {
 
     /// The guest that has to leave before its machine stops. Otherwise it would count as lost, and the machine's next boot would be
     /// ended to fence it. One with an erased history has to look first what it runs, because the scheduler does not probe there.
+    /// So has a member that may run the guest's connection without a history: a plan made meanwhile would stop only the machine.
     pub(in crate::lead) fn leaving_guest_in<'s>(
         &'s self,
         machine: &'s str,
     ) -> Option<&'s NodeName> {
         let facts = &self.local.facts;
+        let may_connect_unseen = |guest: &NodeName| {
+            let mut hosts = facts.state.full_members().keys();
+            hosts.any(|host| {
+                facts.standing(host) == Standing::Online && facts.may_run_unseen(host, guest)
+            })
+        };
         let has_to_look = |guest: &NodeName| {
-            facts.standing(guest) == Standing::Online && facts.unseen_on(guest).next().is_some()
+            facts.standing(guest) == Standing::Online
+                && (facts.unseen_on(guest).next().is_some() || may_connect_unseen(guest))
         };
         self.guests_in(machine)
             .find(|guest| has_to_look(guest) || self.is_to_be_let_go(guest))
