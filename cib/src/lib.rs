@@ -13,6 +13,7 @@ pub mod describe;
 pub mod digest;
 pub mod edit;
 pub mod fencing;
+pub mod lasting;
 pub mod limits;
 pub mod marks;
 mod names;

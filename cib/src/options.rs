@@ -118,6 +118,16 @@ impl Kind {
     }
 }
 
+/// How long a cluster option stays in force if it is not simply gone with its deletion. [`crate::lasting`] acts on this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Lasts {
+    /// Until it gets another valid value. It stands for a part of `corosync.conf`, which no change of the configuration touches.
+    UntilSet,
+    /// Until somebody deletes or changes this very option, because its end cannot be undone.
+    UntilEnded,
+}
+
 /// An option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Setting {
@@ -145,6 +155,13 @@ impl Setting {
     #[must_use]
     pub fn is_called(&self, name: &str) -> bool {
         self.name == name || self.other == Some(name)
+    }
+
+    /// Returns how long it stays in force, if its deletion does not simply restore the default.
+    #[must_use]
+    pub fn lasts(&self) -> Option<Lasts> {
+        let mut all = cluster::LASTING.iter();
+        all.find_map(|(name, lasts)| (*name == self.name).then_some(*lasts))
     }
 
     /// Returns its names.
@@ -232,11 +249,14 @@ macro_rules! options {
     (
         #[doc = $doc:literal]
         $list:ident in $module:ident:
-        $($constant:ident = $name:literal $(or $other:literal)?, $kind:expr, $default:literal $(, $advanced:ident)?: $about:literal $(, unread: $instead:expr)?;)*
+        $($constant:ident = $name:literal $(or $other:literal)?, $kind:expr, $default:literal $(, $advanced:ident)?: $about:literal $(, lasts: $lasts:ident)? $(, unread: $instead:expr)?;)*
     ) => {
         #[doc = $doc]
         pub mod $module {
             use super::{Kind::*, Setting};
+
+            #[allow(dead_code, reason = "only cluster options can outlast their deletion")]
+            pub(super) const LASTING: &[(&str, super::Lasts)] = &[$($(($name, super::Lasts::$lasts),)?)*];
 
             $(
                 #[doc = $about]
@@ -245,7 +265,7 @@ macro_rules! options {
                     other: options!(@first $(Some($other),)? None),
                     kind: $kind,
                     default: $default,
-                    about: $about,
+                    about: concat!($about $(, options!(@$lasts))?),
                     is_advanced: options!(@first $(options!(@$advanced),)? false),
                     ignored_because: options!(@first $(Some($instead),)? None),
                     #[cfg(test)]
@@ -259,6 +279,8 @@ macro_rules! options {
     };
     (@first $first:expr $(, $rest:expr)?) => { $first };
     (@advanced) => { true };
+    (@UntilSet) => { ". Only another valid value changes it: if it is deleted, or a new configuration lacks it, the cluster writes it back. A rollback restores its earlier value" };
+    (@UntilEnded) => { ". It ends only when it is itself deleted or set to false: a replaced configuration, a restore and a rollback keep it" };
 }
 
 /// The meta attribute that says until when a fence device is out of service.
@@ -293,8 +315,8 @@ options! {
     FENCING_TIMEOUT = "fencing-timeout" or "stonith-timeout", Duration, "60s": "How long one fencing attempt may take";
     FENCING_WATCHDOG_TIMEOUT = "fencing-watchdog-timeout" or "stonith-watchdog-timeout", DurationOrAutomatic, "0": "How long at least until a node with a watchdog counts as reset; negative: as long as that node says; 0: watchdogs prove nothing";
     HAVE_WATCHDOG = "have-watchdog", Boolean, "false", advanced: "Whether nodes have a watchdog (detected by the cluster)";
-    HOLD_FEATURE_LEVEL = "hold-feature-level", Boolean, "false", advanced: "Whether the feature level stays as it is after an upgrade, so that the previous version can still be installed again";
-    LAST_MAN_STANDING = "last-man-standing", Boolean, "false": "Whether nodes that stop lose their votes, so that the last one can serve alone. Removing the option changes nothing, and a cluster that was created before it existed keeps true until it is set";
+    HOLD_FEATURE_LEVEL = "hold-feature-level", Boolean, "false", advanced: "Whether the feature level stays as it is after an upgrade, so that the previous version can still be installed again", lasts: UntilEnded;
+    LAST_MAN_STANDING = "last-man-standing", Boolean, "false": "Whether nodes that stop lose their votes, so that the last one can serve alone. A cluster that was created before this option existed keeps true until it is set", lasts: UntilSet;
     LOAD_THRESHOLD = "load-threshold", Percentage, "80%": "Load above which a node runs fewer actions at once",
         unread: "node-action-limit and batch-limit limit how many actions run at once";
     LOST_VOTER_POLICY = "lost-voter-policy", OneOf(&["continue", "wait"]), "continue": "Whether members go on by themselves without a voter that they would need: continue or wait. A cluster that was created before this option existed waits until it is set";
@@ -332,7 +354,7 @@ options! {
     STOP_ORPHAN_RESOURCES = "stop-orphan-resources" or "stop-removed-resources", Boolean, "true": "Whether resources that were removed from the configuration are stopped";
     SYMMETRIC_CLUSTER = "symmetric-cluster", Boolean, "true": "Whether resources may run anywhere unless a constraint forbids it";
     TAKEOVER_WAIT_LIMIT = "takeover-wait-limit", Duration, "0": "The longest that a majority waits for the stops of a lost node while fencing is disabled; 0: no limit. It does not apply while the cluster has a fence device or a watchdog. If that node is only cut off and stops more slowly, its resources run twice, which can destroy data";
-    TAKEOVER_WITHOUT_FENCING = "takeover-without-fencing", OneOf(&["wait", "majority", "two-node"]), "wait": "Who takes over soon from a lost node while there is no fencing, fence device or data: nobody (wait), a majority, or also one node of a pair (two-node). Resources can then run twice. Removing the option changes nothing";
+    TAKEOVER_WITHOUT_FENCING = "takeover-without-fencing", OneOf(&["wait", "majority", "two-node"]), "wait": "Who takes over soon from a lost node while there is no fencing, fence device or data: nobody (wait), a majority, or also one node of a pair (two-node). Resources can then run twice", lasts: UntilSet;
     TRANSITION_DELAY = "transition-delay", Duration, "0", advanced: "How long to wait for more events before a decision",
         unread: "decisions are made at once, and again whenever something changes";
 }

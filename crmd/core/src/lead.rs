@@ -130,6 +130,7 @@ impl Lead<'_> {
         self.tolerance_step();
         self.nodes_section();
         self.holds_step();
+        self.show_lasting_options();
         self.watchdogs();
         self.commit_sbd_daemons();
         // This comes last. Only one change of the configuration is in flight, and a hold must not wait behind those of callers.

@@ -160,8 +160,12 @@ impl Options {
         for option in options::CLUSTER {
             let set = option.text(&raw);
             if let Some(text) = set.filter(|text| !option.kind.reads(text)) {
+                let instead = match option.lasts() {
+                    Some(_) => "the value in force stays",
+                    None => "using the default",
+                };
                 problems.push(format!(
-                    "cluster option {}: '{text}' is not a valid value; using the default",
+                    "cluster option {}: '{text}' is not a valid value; {instead}",
                     option.name
                 ));
             }

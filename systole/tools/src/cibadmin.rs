@@ -342,14 +342,7 @@ fn change(action: Action, arguments: &Arguments, output: &mut Output) -> Result<
     };
     let limit = arguments.timeout.map(Duration::from_secs);
     let mut source = Source::from_environment()?;
-    let notes = match action {
-        // A user who may not read the document is refused by the change itself.
-        Action::Upgrade => source
-            .document_to_upgrade()
-            .map(|old| cib::upgrade::convert(&old).notes)
-            .unwrap_or_default(),
-        _ => Vec::new(),
-    };
+    let notes = notes(&mut source, &operation);
     let result = source.change(&operation, &action.to_string(), limit);
     match result {
         Ok(()) => {
@@ -378,6 +371,29 @@ fn change(action: Action, arguments: &Arguments, output: &mut Output) -> Result<
         }
         Err(ChangeError::Other(failure)) => Err(failure),
     }
+}
+
+/// Returns what the user must know once the operation has succeeded. A user who may not read the document is told nothing.
+fn notes(source: &mut Source, operation: &Operation) -> Vec<String> {
+    let section = operation.section.as_deref();
+    let may_drop_options =
+        !source.is_file() && matches!(section, None | Some("configuration" | "crm_config"));
+    let notes = match operation.action {
+        Action::Upgrade => source.document_to_upgrade().map(|old| {
+            let notes = cib::upgrade::convert(&old).notes;
+            notes.iter().map(ToString::to_string).collect()
+        }),
+        Action::Replace | Action::Erase | Action::Delete | Action::DeleteAll
+            if may_drop_options =>
+        {
+            source.document().map(|old| {
+                let kept = cib::lasting::kept_by(operation, &old);
+                kept.iter().map(ToString::to_string).collect()
+            })
+        }
+        _ => return Vec::new(),
+    };
+    notes.unwrap_or_default()
 }
 
 /// Adds how to load an older document anyway: its configuration alone has no version.

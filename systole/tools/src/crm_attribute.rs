@@ -1,6 +1,11 @@
 //! `crm_attribute`: shows and changes attributes of nodes and options of the cluster.
 
-use cib::{Element, options::cluster};
+use cib::{
+    Element,
+    edit::{Action, Operation},
+    lasting::{self, Kept},
+    options::{Setting, cluster},
+};
 use clap::Parser;
 use client::{
     CommonArguments, Failure, Tool,
@@ -426,6 +431,10 @@ fn delete(
     }
     for one in &found {
         place.delete(source, one)?;
+        if let Some(kept) = kept(source, document, place, one) {
+            output.line_to_error(&format!("crm_attribute: {kept}"));
+            continue;
+        }
         output.line(&format!(
             "Deleted {} attribute: id={} name={}",
             place.section(),
@@ -434,4 +443,15 @@ fn delete(
         ));
     }
     Ok(exit::OK)
+}
+
+/// Returns what the cluster has written back, if the deleted attribute is an option that outlasts its deletion.
+fn kept(source: &Source, before: &Element, place: &Place, deleted: &Attribute) -> Option<Kept> {
+    let is_it = |option: &Setting| option.is_called(&deleted.name);
+    if source.is_file() || place.section() != "crm_config" || !lasting::options().any(is_it) {
+        return None;
+    }
+    let pair = Element::new("nvpair").with_attr("id", &deleted.id);
+    let deletion = Operation::new(Action::Delete, Some(pair)).in_section("crm_config");
+    lasting::kept_by(&deletion, before).pop()
 }

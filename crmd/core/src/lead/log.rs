@@ -3,5 +3,6 @@
 mod changes;
 mod expired_constraints;
 pub(super) mod expired_tickets;
+mod lasting_options;
 pub(super) mod proposals;
 pub(super) mod work;

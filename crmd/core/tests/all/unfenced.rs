@@ -180,6 +180,50 @@ fn a_majority_waits_briefly_only_if_it_is_asked_to_and_has_little_to_lose() {
 }
 
 #[test]
+fn the_configuration_shows_the_choice_that_is_in_force() {
+    let shown = |stage: &Stage| {
+        let mut all = stage.node.replicated().cib.descendants();
+        let pair = all.find(|it| it.attr("name") == Some(CHOICE));
+        pair?.attr("value").map(str::to_owned)
+    };
+    let mut stage = b_serves(true, vec![option(CHOICE, "two-node")]);
+    for attempt in [
+        change(
+            "delete",
+            "crm_config",
+            &format!(r#"<nvpair id="{CHOICE}"/>"#),
+        ),
+        option(CHOICE, "off"),
+        change("replace", "crm_config", "<crm_config/>"),
+    ] {
+        stage.ask(attempt);
+        assert_eq!(shown(&stage).as_deref(), Some("two-node"));
+    }
+
+    // A coordinator of release 0.6.0 lets the option go.
+    let mut new = stage.node.replicated().cib.clone();
+    let configuration = new.child_or_insert("configuration");
+    configuration
+        .child_or_insert("crm_config")
+        .nodes_mut()
+        .clear();
+    stage.apply(Entry::Cib {
+        requests: vec![crmd_core::ids::RequestId {
+            node: "b".into(),
+            unique: "deletion".into(),
+        }],
+        patch: new.to_xml_compact(),
+        digest: cib::digest::sha256(&new),
+        origin: String::new(),
+        records: Vec::new(),
+    });
+    stage.pass(1_000);
+    let written = &stage.node.replicated().cib;
+    assert!(written.find_id("o").is_none(), "the deletion was applied");
+    assert_eq!(shown(&stage).as_deref(), Some("two-node"));
+}
+
+#[test]
 fn a_limit_bounds_the_wait_of_a_majority() {
     let waited_s = takeover_s(b_serves(false, vec![option(LIMIT, "15s"), with(DISK)]));
     assert!(matches!(waited_s, Some(15..=17)), "{waited_s:?}");

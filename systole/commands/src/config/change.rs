@@ -14,7 +14,7 @@ use crate::{
 use cib::{
     Element, Version, describe,
     edit::{self, Action, EditError, Operation},
-    marks, notes, secrets,
+    lasting, marks, notes, secrets,
 };
 use clap::Args;
 use client::{Failure, exit, source::Source};
@@ -110,8 +110,11 @@ impl Change {
         let record = Applied::read(present);
         let (result, new_record) = reconcile(&wanted, &actual, &record, origin, reach);
         merged.configuration = standing::merge(present, &result.configuration).configuration;
-        let quorum = standing::unswitched_quorum(present, &merged.configuration);
-        merged.kept.extend(quorum);
+        let manner = match origin {
+            Origin::File(_) => lasting::Manner::Edited,
+            Origin::Past => lasting::Manner::Replaced,
+        };
+        standing::keep_lasting(present, &mut merged, manner);
         Self {
             lines: differences(present, &merged.configuration, |old, new| {
                 describe::changes(old, new, usize::MAX)
@@ -543,27 +546,25 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_deletes_last_man_standing_says_that_the_quorum_stays() {
+    fn a_backup_ends_no_option_that_outlasts_its_deletion() {
         let with = |pairs: &[(&str, &str)]| {
             let set = crate::configuration::set("cluster_property_set", "s", pairs);
             let set = Operation::new(Action::Create, Some(set)).in_section("crm_config");
             edit::apply(&edit::empty_document(), &set).unwrap()
         };
-        let kept_by_rollback_to = |old: Element| {
-            let (old, now) = (
-                old.child("configuration").unwrap(),
-                with(&[("last-man-standing", "true")]),
-            );
-            Change::to(old, now, &Origin::Past, Reach::AllButProtections)
-                .merged
-                .kept
-        };
-        let kept = kept_by_rollback_to(edit::empty_document()).concat();
-        assert!(
-            kept.ends_with("crm_attribute -n last-man-standing -v false"),
-            "{kept}"
-        );
-        assert!(kept_by_rollback_to(with(&[("last-man-standing", "false")])).is_empty());
+        let now = with(&[
+            ("hold-feature-level", "true"),
+            ("last-man-standing", "true"),
+            ("takeover-without-fencing", "two-node"),
+        ]);
+        for backup in [with(&[]), with(&[("hold-feature-level", "false")])] {
+            let old = backup.child("configuration").unwrap();
+            let change = Change::to(old, now.clone(), &Origin::Past, Reach::Everything);
+            assert_eq!(change.lines(), [""; 0]);
+            let kept = change.merged.kept;
+            assert_eq!(kept.len(), 3, "{kept:?}");
+            assert!(kept[1].ends_with("crm_attribute -n last-man-standing -v false"));
+        }
     }
 
     #[test]

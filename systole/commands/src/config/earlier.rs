@@ -3,7 +3,8 @@
 use super::change::{self, Change, Consent, Origin, Reach};
 use crate::{compare::survey, report::Report};
 use cib::{
-    Element, Version, marks,
+    Element, Version, lasting, marks,
+    options::Lasts,
     store::{Finding, Store},
 };
 use clap::Args;
@@ -46,9 +47,10 @@ impl Rollback {
             None => Reach::AllButProtections,
         });
         let lasting = without_restarts(&earlier);
+        let back_to =
+            |old: &Element, reach| between(&present, &as_in_force(old, &present, &earlier), reach);
         let differs = |old: &&Element| {
-            !marks::are_alike(&present, old)
-                && !between(&present, old, Reach::Everything).is_empty()
+            !marks::are_alike(&present, old) && !back_to(old, Reach::Everything).is_empty()
         };
         let old = match &self.to {
             Some(to) => at(to, &present, &earlier),
@@ -67,10 +69,10 @@ impl Rollback {
                  another node, or choose a version with --list and --to",
             ));
         }
-        if self.to.is_none() && between(&present, old, reach).is_empty() {
+        if self.to.is_none() && back_to(old, reach).is_empty() {
             let further = lasting
                 .into_iter()
-                .find(|old| !between(&present, old, reach).is_empty());
+                .find(|old| !back_to(old, reach).is_empty());
             return Err(protected(
                 &between(old, &present, Reach::Everything),
                 further,
@@ -79,8 +81,30 @@ impl Rollback {
         report.set("to", json!(change::version(old)));
         report.line(&format!("Going back to version {}.", heading(old)));
         let old = super::in_schema_of(&present, old, report);
-        between(&present, &old, reach).make(&mut source, &self.consent, report)
+        back_to(&old, reach).make(&mut source, &self.consent, report)
     }
+}
+
+/// Spells out the options in an earlier version that only another value changes. Where the version lacks one, the last value before
+/// it was in force, or else the default.
+fn as_in_force(version: &Element, present: &Element, earlier: &[Element]) -> Element {
+    let value =
+        |document: &Element, option| lasting::value(document.child("configuration")?, option);
+    let (mut spelled, now) = (
+        version.clone(),
+        present.child("configuration").unwrap_or(present),
+    );
+    let options = lasting::options().filter(|it| it.lasts() == Some(Lasts::UntilSet));
+    for option in options.filter(|option| value(version, option).is_none()) {
+        let mut before = earlier.iter().filter(|old| number(old) < number(version));
+        let then = before
+            .find_map(|old| value(old, option))
+            .unwrap_or(option.default);
+        if then != option.default || lasting::unusual(now, option).is_some() {
+            lasting::set(now, spelled.child_or_insert("configuration"), option, then);
+        }
+    }
+    spelled
 }
 
 /// Finds a version among the earlier ones. Of a row of versions that are alike, the node keeps only the first and the last, and
@@ -245,4 +269,36 @@ fn list(present: &Element, earlier: &[Element], report: &mut Report) {
         versions.push(json!({ "version": change::version(document), "changes": lines }));
     }
     report.set("versions", json!(versions));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use cib::options::cluster::TAKEOVER_WITHOUT_FENCING as OPTION;
+
+    /// The value that a rollback gives the option, from the last of these versions to the one before it.
+    fn restored(history: &[Option<&str>]) -> Option<&'static str> {
+        let versions = history.iter().enumerate().rev().map(|(epoch, value)| {
+            let mut document = cib::edit::empty_document().with_attr("epoch", epoch.to_string());
+            if let Some(value) = value {
+                let configuration = document.child_or_insert("configuration");
+                lasting::set(&configuration.clone(), configuration, &OPTION, value);
+            }
+            document
+        });
+        let versions = Vec::from_iter(versions);
+        let old = as_in_force(&versions[1], &versions[0], &versions[1..]);
+        lasting::value(old.child("configuration").unwrap(), &OPTION)
+    }
+
+    #[test]
+    fn a_rollback_restores_the_value_that_was_in_force() {
+        let (pair, majority) = (Some("two-node"), Some("majority"));
+        assert_eq!(restored(&[None, pair]), Some("wait"));
+        assert_eq!(restored(&[Some("nonsense"), pair]), Some("wait"));
+        assert_eq!(restored(&[majority, pair]), majority);
+        // Release 0.6.0 has stored versions without an option that was still in force.
+        assert_eq!(restored(&[majority, None, pair]), majority);
+        assert_eq!(restored(&[None, None]), None);
+    }
 }

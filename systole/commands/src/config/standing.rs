@@ -4,6 +4,7 @@
 use crate::removal;
 use cib::{
     Element,
+    lasting::{self, Manner},
     marks::is_mark,
     options::{cluster, node},
 };
@@ -53,22 +54,14 @@ pub(super) fn merge(present: &Element, wanted: &Element) -> Merged {
     }
 }
 
-/// Says that the quorum stays as it is, if a change deletes `last-man-standing`. Only another value switches it.
-pub(super) fn unswitched_quorum(present: &Element, wanted: &Element) -> Option<String> {
-    let name = cluster::LAST_MAN_STANDING.name;
-    let value_in = |configuration: &Element| {
-        let mut pairs = configuration.child("crm_config")?.descendants();
-        cib::value::boolean(
-            pairs
-                .find(|e| e.attr("name") == Some(name))?
-                .attr("value")?,
-        )
-    };
-    let is_on = value_in(present).filter(|_| value_in(wanted).is_none())?;
-    Some(format!(
-        "{name}={is_on} stays in force without the option; to switch it: crm_attribute -n {name} -v {}",
-        !is_on
-    ))
+/// Keeps the options that outlast their deletion, as the coordinator will. An invalid value of a file stays, for the checks to refuse.
+pub(super) fn keep_lasting(present: &Element, merged: &mut Merged, manner: Manner) {
+    let mut configuration = merged.configuration.clone();
+    let kept = lasting::keep(present, &mut configuration, manner);
+    if manner == Manner::Replaced || kept.iter().all(|it| it.invalid.is_none()) {
+        merged.configuration = configuration;
+    }
+    merged.kept.extend(kept.iter().map(ToString::to_string));
 }
 
 /// The configuration without its standing settings.

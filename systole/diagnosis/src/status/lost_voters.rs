@@ -3,7 +3,7 @@
 use super::{Problem, problem};
 use cib::{
     Element,
-    options::cluster::{LAST_MAN_STANDING, LOST_VOTER_POLICY},
+    options::cluster::{HOLD_FEATURE_LEVEL, LAST_MAN_STANDING, LOST_VOTER_POLICY},
 };
 use client::source::Source;
 use crmd_core::{electorate::Rules, view::NodeView};
@@ -18,6 +18,15 @@ pub fn has_plain_majority(source: &mut Source) -> Option<bool> {
 pub fn rules(source: &mut Source) -> Option<Rules> {
     let all = crate::private_attributes::ask(source)?;
     Some(Rules::told_by(&source.own_node(), &all))
+}
+
+/// Says what must happen before an option of a higher feature level can take effect.
+pub(super) fn once_level_rises(options: &Options) -> String {
+    let (upgraded, name) = ("once all nodes are upgraded", HOLD_FEATURE_LEVEL.name);
+    match HOLD_FEATURE_LEVEL.is_on(options.values()) {
+        true => format!("{upgraded} and you have ended {name}, which closes the way back"),
+        false => upgraded.to_owned(),
+    }
 }
 
 /// The note on a cluster whose quorum shrinks although nobody has chosen that.

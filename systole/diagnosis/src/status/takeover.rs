@@ -90,7 +90,8 @@ pub fn of_cluster(
     };
     let mut forecast = scene.forecast();
     if live.level() < Level::SIX && forecast.next.contains("-n takeover-") {
-        forecast.next = format!("once all nodes are upgraded, {}", forecast.next);
+        let when = super::lost_voters::once_level_rises(&scene.options);
+        forecast.next = format!("{when}, {}", forecast.next);
     }
     Some(forecast)
 }

@@ -235,7 +235,9 @@ fn wrong_option((what, lists): Options, name: &str, value: &str) -> Option<(Stri
             return without_unit(known, what, value).filter(|_| known.ignored_because.is_none());
         }
         let mut text = format!("'{value}' is not a valid value for the {what} '{name}'");
-        if !known.kind.reads(value) && !known.default.is_empty() {
+        if known.lasts().is_some() {
+            text = format!("{text}, so the value in force stays");
+        } else if !known.kind.reads(value) && !known.default.is_empty() {
             text = format!("{text}, so the default applies: {}", known.default);
         }
         return Some((text, format!("use {}", known.kind.example())));

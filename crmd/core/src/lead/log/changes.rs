@@ -273,6 +273,7 @@ impl Lead<'_> {
                 text,
             });
         }
+        super::lasting_options::keep(cib, &mut new, &next.change)?;
         let is_restored = evaluate::version(&new).0 != evaluate::version(cib).0;
         let dropped = self.local.facts.holds.dropped_by(&new);
         if let Some(Hold { id, resource, .. }) =

@@ -50,6 +50,25 @@ fn a_held_level_rises_only_when_it_is_released() {
 }
 
 #[test]
+fn neither_a_replaced_configuration_nor_an_invalid_value_ends_the_hold() {
+    let change = crate::stage::change;
+    let mut stage = with_old("c");
+    stage.ask(option("hold-feature-level", "true"));
+    upgrade(&mut stage, "c");
+    let ended = r#"<crm_config><cluster_property_set id="o">
+        <nvpair id="hold-feature-level" name="hold-feature-level" value="false"/></cluster_property_set></crm_config>"#;
+    stage.ask(change("replace", "crm_config", "<crm_config/>"));
+    stage.ask(change("replace", "crm_config", ended));
+    stage.ask(option("hold-feature-level", "ture"));
+    stage.pass(10_000);
+    assert_eq!(level(&stage), Level::ONE);
+    let pair = r#"<nvpair id="hold-feature-level"/>"#;
+    stage.ask(change("delete", "crm_config", pair));
+    stage.pass(1_000);
+    assert_eq!(level(&stage), Level::SUPPORTED);
+}
+
+#[test]
 fn an_old_coordinator_raises_nothing() {
     let mut stage = Stage::new();
     stage.node.support_only(Level::ONE);

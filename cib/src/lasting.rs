@@ -1,0 +1,245 @@
+//! Keeps the cluster options that [outlast their deletion](Lasts) in the configuration, so that every tool shows the value in force.
+//!
+//! The coordinator applies [`keep`] to every change. So if such an option is missing or invalid, its default is in force, as for any
+//! other option. The tools call the same function to say what will be kept.
+
+use crate::{
+    Element, Version,
+    edit::{self, Action, Operation},
+    options::{BOOTSTRAP, CLUSTER, Kind, Lasts, Setting},
+    value,
+};
+use std::fmt;
+
+/// How much of a change its author can be taken to mean.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Manner {
+    /// Single settings are changed or deleted.
+    Direct,
+    /// An edited copy of the present version replaces the configuration. Its values are meant, but it may be incomplete.
+    Edited,
+    /// A configuration from another time or another cluster replaces the present one.
+    Replaced,
+}
+
+impl Manner {
+    /// Returns the manner in which an operation changes a document.
+    #[must_use]
+    pub fn of(operation: &Operation, document: &Element) -> Self {
+        let number = |cib: &Element| {
+            let version = Version::of(cib);
+            (version.admin_epoch, version.epoch)
+        };
+        match (operation.action, &operation.element) {
+            (Action::Replace, Some(new)) if new.name() == "nvpair" => Self::Direct,
+            (Action::Replace, Some(new))
+                if new.name() == "cib" && number(new) == number(document) =>
+            {
+                Self::Edited
+            }
+            (Action::Replace | Action::Erase, _) => Self::Replaced,
+            _ => Self::Direct,
+        }
+    }
+}
+
+/// An option that a change has not been able to end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Kept {
+    /// The option.
+    pub option: &'static Setting,
+    /// The value that stays in force.
+    pub value: &'static str,
+    /// What the change has tried to set, if that is not a valid value.
+    pub invalid: Option<String>,
+}
+
+impl fmt::Display for Kept {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Setting { name, default, .. }, value) = (self.option, self.value);
+        write!(f, "{name}={value} stays in force")?;
+        if let Some(invalid) = &self.invalid {
+            let valid = self.option.kind.example();
+            write!(f, ", because '{invalid}' is not valid (use {valid})")?;
+        }
+        write!(f, "; to end that: crm_attribute -n {name} -v {default}")
+    }
+}
+
+/// Returns the options that outlast their deletion.
+pub fn options() -> impl Iterator<Item = &'static Setting> {
+    CLUSTER.iter().filter(|option| option.lasts().is_some())
+}
+
+/// Returns the valid value that a `<configuration>` gives one of the [`options`], in its usual spelling.
+#[must_use]
+pub fn value(configuration: &Element, option: &Setting) -> Option<&'static str> {
+    let text = pair(configuration, option)?.attr("value")?;
+    match option.kind {
+        Kind::Boolean => value::boolean(text).map(|is_on| if is_on { "true" } else { "false" }),
+        kind => kind.word(text),
+    }
+}
+
+/// Returns the [`value()`], unless it is the default.
+#[must_use]
+pub fn unusual(configuration: &Element, option: &Setting) -> Option<&'static str> {
+    value(configuration, option).filter(|value| *value != option.default)
+}
+
+/// Writes back into the `new` configuration what stays in force of the `old` one.
+pub fn keep(old: &Element, new: &mut Element, manner: Manner) -> Vec<Kept> {
+    let mut kept = Vec::new();
+    for option in options() {
+        let Some(in_force) = unusual(old, option) else {
+            continue;
+        };
+        let is_hold = option.lasts() == Some(Lasts::UntilEnded);
+        let text = pair(new, option).map(|pair| pair.attr("value").unwrap_or_default());
+        let (stays, invalid) = match (value(new, option), text) {
+            (Some(wanted), _) => (
+                is_hold && manner == Manner::Replaced && wanted != in_force,
+                None,
+            ),
+            (None, Some(invalid)) => (true, Some(invalid.to_owned())),
+            (None, None) => (!is_hold || manner != Manner::Direct, None),
+        };
+        if stays {
+            set(old, new, option, in_force);
+            kept.push(Kept {
+                option,
+                value: in_force,
+                invalid,
+            });
+        }
+    }
+    kept
+}
+
+/// Returns what a cluster with this document would keep in spite of an operation.
+#[must_use]
+pub fn kept_by(operation: &Operation, document: &Element) -> Vec<Kept> {
+    let is_at_stake = |old: &&Element| options().any(|option| unusual(old, option).is_some());
+    let Some(old) = document.child("configuration").filter(is_at_stake) else {
+        return Vec::new();
+    };
+    let manner = Manner::of(operation, document);
+    edit::apply(document, operation)
+        .map(|mut new| keep(old, new.child_or_insert("configuration"), manner))
+        .unwrap_or_default()
+}
+
+/// Gives one of the [`options`] a value in the `new` configuration. If it is missing there, it goes where the `old` one has it.
+pub fn set(old: &Element, new: &mut Element, option: &Setting, value: &str) {
+    let is_it = |pair: &Element| pair.attr("name") == Some(option.name);
+    let place = sets(old, option).find_map(|set| {
+        let (position, pair) = set.children().enumerate().find(|(_, pair)| is_it(pair))?;
+        Some((set.id()?, position, pair.id()?.to_owned()))
+    });
+    let usual = || (BOOTSTRAP, 0, format!("{BOOTSTRAP}-{}", option.name));
+    let (set_id, position, pair_id) = place.unwrap_or_else(usual);
+    let added = Element::nvpair(free_id(new, &pair_id), option.name, value);
+    let own_set = Element::new("cluster_property_set").with_attr("id", free_id(new, set_id));
+    let section = new.child_or_insert("crm_config");
+    let counting = section.children_mut().filter(|set| counts(set, option));
+    if let Some(pair) = counting
+        .flat_map(Element::children_mut)
+        .find(|it| is_it(it))
+    {
+        return pair.set_attr("value", value);
+    }
+    let is_its_set = |set: &&mut Element| set.id() == Some(set_id) && set.child("rule").is_none();
+    if let Some(set) = section.children_mut().find(is_its_set) {
+        return set.insert_child(position, added);
+    }
+    section.push(own_set.with_child(added));
+}
+
+fn pair<'a>(configuration: &'a Element, option: &Setting) -> Option<&'a Element> {
+    let mut pairs = sets(configuration, option).flat_map(Element::children);
+    pairs.find(|pair| pair.attr("name") == Some(option.name))
+}
+
+fn sets<'a>(
+    configuration: &'a Element,
+    option: &Setting,
+) -> impl Iterator<Item = &'a Element> + use<'a> {
+    let (section, option) = (configuration.child("crm_config"), *option);
+    let all = section.into_iter().flat_map(Element::children);
+    all.filter(move |set| counts(set, &option))
+}
+
+/// What all members must read alike, whatever their clocks show, does not count in a set with a rule.
+fn counts(set: &Element, option: &Setting) -> bool {
+    option.lasts() == Some(Lasts::UntilEnded) || set.child("rule").is_none()
+}
+
+/// A configuration from another cluster may use the id for something else.
+fn free_id(configuration: &Element, id: &str) -> String {
+    let mut id = id.to_owned();
+    while configuration.find_id(&id).is_some() {
+        id.push_str("-kept");
+    }
+    id
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::cluster::{
+        HOLD_FEATURE_LEVEL, LAST_MAN_STANDING, TAKEOVER_WITHOUT_FENCING,
+    };
+
+    fn with(option: &Setting, value: Option<&str>) -> Element {
+        let mut set = Element::new("cluster_property_set").with_attr("id", "s");
+        value
+            .into_iter()
+            .for_each(|value| set.push(Element::nvpair("p", option.name, value)));
+        Element::new("configuration").with_child(Element::new("crm_config").with_child(set))
+    }
+
+    /// The option's value after a direct change, an edited copy and a replacement.
+    fn after(option: &Setting, old: &str, new: Option<&str>) -> [Option<&'static str>; 3] {
+        [Manner::Direct, Manner::Edited, Manner::Replaced].map(|manner| {
+            let (old, mut new) = (with(option, Some(old)), with(option, new));
+            let is_kept = !keep(&old, &mut new, manner).is_empty();
+            assert_eq!(is_kept, new == old);
+            value(&new, option)
+        })
+    }
+
+    #[test]
+    fn only_another_value_changes_the_quorum_or_the_takeover() {
+        for (option, risky) in [
+            (LAST_MAN_STANDING, "true"),
+            (TAKEOVER_WITHOUT_FENCING, "two-node"),
+        ] {
+            let default = Some(option.default);
+            assert_eq!(after(&option, risky, None), [Some(risky); 3]);
+            assert_eq!(after(&option, risky, Some("nonsense")), [Some(risky); 3]);
+            assert_eq!(after(&option, risky, default), [default; 3]);
+            assert_eq!(after(&option, option.default, None), [None; 3]);
+        }
+    }
+
+    #[test]
+    fn a_hold_ends_only_on_purpose() {
+        let (held, ended) = (Some("true"), Some("false"));
+        let after = |new| after(&HOLD_FEATURE_LEVEL, "true", new);
+        assert_eq!(after(None), [None, held, held]);
+        assert_eq!(after(ended), [ended, ended, held]);
+        assert_eq!(after(Some("ture")), [held; 3]);
+    }
+
+    #[test]
+    fn a_kept_option_takes_no_id_of_the_new_configuration() {
+        let old = with(&LAST_MAN_STANDING, Some("yes"));
+        let text = r#"<configuration><crm_config/><resources><group id="s"><primitive id="p"/></group></resources></configuration>"#;
+        let mut new = Element::parse(text).unwrap();
+        keep(&old, &mut new, Manner::Replaced);
+        assert_eq!(value(&new, &LAST_MAN_STANDING), Some("true"));
+        assert!(new.find_id("s-kept").unwrap().find_id("p-kept").is_some());
+    }
+}
