@@ -28,6 +28,8 @@ const NOT_RUNNING: i32 = 7;
 
 /// Time within which the fencing daemon has read a new configuration, even on a busy machine.
 const READ_WITHIN: Duration = Duration::from_secs(2);
+/// Time within which a fencing daemon that has ended during a request is back and ready.
+const BACK_WITHIN: Duration = Duration::from_secs(5);
 const ASK_AGAIN: Duration = Duration::from_millis(10);
 
 /// Carries out the actions of stonith resources.
@@ -117,20 +119,31 @@ impl FenceDevices {
 }
 
 /// Repeats a request until the fencing daemon knows the device: it reads a new configuration slightly later
-/// than this daemon, and after a boot it may start later.
+/// than this daemon, and after a boot it may start later. If the daemon is restarted during the request, as in
+/// every upgrade, that says nothing about the device, so its successor is asked.
 async fn once_known<T, F>(mut ask: impl FnMut() -> F) -> Result<T, Status>
 where
     F: Future<Output = Result<T, Status>>,
 {
-    let deadline = Instant::now() + READ_WITHIN;
+    let (mut deadline, mut was_interrupted) = (Instant::now() + READ_WITHIN, false);
     loop {
-        match ask().await {
-            Err(status) if status.code() == Code::NotFound && Instant::now() < deadline => {
-                sleep(ASK_AGAIN).await;
-            }
+        let status = match ask().await {
+            Err(status) if status.code() == Code::NotFound || is_interruption(&status) => status,
             answer => return answer,
+        };
+        if is_interruption(&status) && !was_interrupted {
+            (deadline, was_interrupted) = (Instant::now() + BACK_WITHIN, true);
         }
+        if Instant::now() >= deadline {
+            return Err(status);
+        }
+        sleep(ASK_AGAIN).await;
     }
+}
+
+/// Whether the daemon is stopping or not ready, or the connection has broken. Only a status that this side has made has a source.
+fn is_interruption(status: &Status) -> bool {
+    status.code() == Code::Unavailable || std::error::Error::source(status).is_some()
 }
 
 #[cfg(test)]
@@ -195,13 +208,24 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_restart_of_the_daemon_fails_no_monitor() {
+        let broken = Status::from_error(Box::new(io::Error::other("transport error")));
+        for interruption in [broken, Status::unavailable("stonithd is stopping")] {
+            let absent = Status::not_found("stonithd is not running");
+            let mut answers = [Err(interruption), Err(absent), Ok("works")].into_iter();
+            let answer = once_known(|| ready(answers.next().unwrap()));
+            assert_eq!(answer.await.unwrap(), "works");
+        }
+    }
+
+    #[tokio::test]
     async fn what_the_daemon_says_of_a_device_it_knows_is_final() {
         let mut asked = 0;
         let answer = once_known(|| {
             asked += 1;
-            ready(Err::<(), _>(Status::unavailable("it is ending")))
+            ready(Err::<(), _>(Status::internal("it is broken")))
         });
-        assert_eq!(answer.await.unwrap_err().message(), "it is ending");
+        assert_eq!(answer.await.unwrap_err().message(), "it is broken");
         assert_eq!(asked, 1);
     }
 }
