@@ -5,6 +5,7 @@ use super::{
     nodes::{Member, Resolver},
     report::Fate,
 };
+use crmd_core::electorate::Majority;
 use std::net::IpAddr;
 
 /// The machine that joins with `--witness`.
@@ -46,10 +47,22 @@ pub(super) fn of(
             "the host of the quorum device becomes a witness, which has one vote and runs no resources",
         )
     };
+    let has_witness = fate.0 == Fate::Changed;
+    let voters = members.len() + usize::from(has_witness);
+    let needed = Majority::of(voters).needed() - usize::from(has_witness);
+    let lost = found.quorum_for_last_node.as_ref().filter(|_| needed > 1);
+    let why = format!(
+        "the device let a single node keep the quorum, and a witness cannot, because it has only one vote: {needed} of the {} nodes must \
+         run now. With last-man-standing=true, the last node goes on if the others stop or fail one after the other (docs/quorum.md)",
+        members.len()
+    );
     for setting in &found.quorum_device {
-        found.report.about(setting, fate);
+        match Some(setting) == lost {
+            true => found.report.about(setting, (Fate::Open, &why)),
+            false => found.report.about(setting, fate),
+        }
     }
-    (fate.0 == Fate::Changed).then(|| Witness {
+    has_witness.then(|| Witness {
         host: host.unwrap_or("its host").to_owned(),
         address,
     })

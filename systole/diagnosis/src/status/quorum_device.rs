@@ -25,8 +25,15 @@ pub(super) fn note(conf: &str, members: &[MemberView]) -> Option<Problem> {
               last-man-standing in docs/quorum.md"
             .to_owned(),
     };
-    let what =
+    let mut what =
         format!("corosync.conf has a quorum device on {host}, but it has no vote in this cluster.");
+    if nodes > 2
+        && settings
+            .iter()
+            .any(|it| it.name == "algorithm" && it.value == "lms")
+    {
+        what += " With lms, it let a single node keep the quorum, which a witness cannot do.";
+    }
     Some(problem(what, next))
 }
 

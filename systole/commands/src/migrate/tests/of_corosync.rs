@@ -315,6 +315,21 @@ fn a_quorum_device_becomes_a_witness_where_its_vote_helps() {
 }
 
 #[test]
+fn a_witness_does_not_let_the_last_node_go_on() {
+    let with = |names: &[&str], algorithm: &str| {
+        let device = format!(
+            "quorum {{\ndevice {{\nnet {{\nalgorithm: {algorithm}\nhost: 192.0.2.9\n}}\n}}\n}}\n"
+        );
+        with_nodes(&(nodelist(names) + &device), &[], "")
+    };
+    let names = ["name: a", "name: b", "name: c", "name: d"];
+    with(&names, "lms").tells(Fate::Open, &["algorithm: lms", "2 of the 4 nodes must run"]);
+    with(&names[..3], "lms").tells(Fate::Open, &["2 of the 3 nodes must run"]);
+    with(&names, "ffsplit").hides(&["single node"]);
+    with(&names[..2], "lms").hides(&["single node"]);
+}
+
+#[test]
 fn a_pair_without_fencing_takes_over_only_if_it_ignores_the_quorum() {
     let with = |option: &str| {
         let cib = cib(PAIR, [&format!("{NO_FENCING}{option}"), APP, ""]);
