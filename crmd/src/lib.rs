@@ -80,7 +80,7 @@ use tokio::{
 };
 use transport::{
     config::{self, Config},
-    failed_start,
+    failed_start, in_cluster,
 };
 
 /// The node daemon: keeps the configuration in sync, watches the members, decides where
@@ -152,6 +152,9 @@ async fn start(config: &Config) -> Result<Daemon, StartError> {
         Ok(_) => failed_start::clear(&socket),
     }
     let daemon = started?;
+    if let Err(error) = in_cluster::record(&config.paths) {
+        tracing::warn!("cannot note in the run directory that crmd has started: {error}");
+    }
     sbd::hold(config);
     sbd::watch(config, daemon.events());
     carriers::watch(&config.node.addresses, daemon.events());
@@ -178,6 +181,7 @@ async fn finish(daemon: Daemon, config: &Config) -> ExitCode {
             ExitCode::from(START_AGAIN)
         }
         Ending::Left(reason) => {
+            in_cluster::clear(&config.paths);
             sbd::release(config);
             tracing::info!("crmd stopped: {reason}");
             ExitCode::SUCCESS

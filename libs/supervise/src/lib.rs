@@ -159,17 +159,20 @@ async fn supervise(
                 return Err(installed::take_over());
             }
             deed = stand_ins.deed(false) => {
-                if deed != Deed::AskedToLeave {
+                if deed == Deed::AskedToLeave {
+                    SignalRequest::Leave("the process pacemakerd was told to end")
+                } else {
                     crash(deed, &daemons, &context.config);
                     stand_ins.end();
-                    if !stay_down(&context.config, &mut signals).await {
+                    let request = stay_down(&context.config, &mut signals).await;
+                    if matches!(request, SignalRequest::End) {
                         break;
                     }
+                    // A node can leave only with its daemons, because they stop its resources.
                     daemons = start_daemons();
                     stand_ins.start();
-                    continue;
+                    request
                 }
-                SignalRequest::Leave("the process pacemakerd was told to end")
             }
         };
         match request {
@@ -239,8 +242,8 @@ fn crash(deed: Deed, daemons: &[Keeper], config: &Config) {
     }
 }
 
-/// Waits until the other nodes have had to act on the crash. Returns whether the daemons are to start again.
-async fn stay_down(config: &Config, signals: &mut Signals) -> bool {
+/// Waits until the other nodes have had to act on the crash. Returns the request that ends the wait.
+async fn stay_down(config: &Config, signals: &mut Signals) -> SignalRequest {
     let (grace_ms, turn_ms) = (
         config.timing.daemon_grace_ms,
         config.timing.takeover_delay_ms,
@@ -252,7 +255,7 @@ async fn stay_down(config: &Config, signals: &mut Signals) -> bool {
         pause.as_secs()
     );
     let request = tokio::time::timeout(pause, signals.next()).await;
-    !matches!(request, Ok(SignalRequest::End | SignalRequest::Leave(_)))
+    request.unwrap_or(SignalRequest::Again)
 }
 
 /// Moves or stops the resources of this node. Returns whether the daemons should stop: not if the node was told to stay.

@@ -43,6 +43,7 @@ pub mod format;
 pub mod hardware;
 pub mod hello;
 pub mod identity;
+pub mod in_cluster;
 pub mod join;
 pub mod keys;
 pub mod life;

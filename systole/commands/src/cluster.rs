@@ -161,7 +161,7 @@ fn act(verb: Verb, path: PathBuf, report: &mut Report) -> Result<(), Failure> {
             Verb::Connect(connect) => connect.run(&config()?).await,
             Verb::Token(token) => token.verb.run(&config()?, report).await,
             Verb::Start(start) => start.verb.run(&config()?, &path, report).await,
-            Verb::Stop(stop) => stop.run(&config()?).await,
+            Verb::Stop(stop) => stop.run(&config()?, &path).await,
             Verb::Restart(_) if !path.exists() => {
                 // Installing the package also runs this.
                 output::say("This machine is not in a cluster; nothing to restart.");

@@ -68,7 +68,7 @@ fn the_tools_name_the_damage_and_do_no_harm_with_it() {
     eventually("the log tells a refusal from a crash", || {
         cluster.lab.log("alpha").contains("crmd could not start")
     });
-    sh("systole cluster stop").ends(0, &["NO resource was stopped"]);
+    sh("systole cluster stop").ends(1, &["NO resource was stopped"]);
 
     cluster.run(&format!("sed -i s/Audited/Audiued/ {STATE}/cib.xml"));
     sh("systole config backup /tmp/backup.xml").ends(74, &["does not match the digest"]);

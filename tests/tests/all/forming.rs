@@ -200,6 +200,17 @@ fn what_is_done_to_corosync_and_pacemakerd_is_done_to_the_daemons() {
     eventually("beta has left", || {
         machines.status("alpha").text.contains("OFFLINE: [ beta ]")
     });
+
+    // A node that is told to stop while its daemons are down still leaves in order.
+    machines.start("beta");
+    machines.are_online(pair);
+    signal("KILL", "corosync");
+    holds("! pgrep -f '^(crmd|stonithd) --config'");
+    lab.on("beta", &format!("kill -TERM $({supervisor})"));
+    holds(&format!("! {supervisor} && ! {crmd}"));
+    eventually("beta has left again", || {
+        machines.status("alpha").text.contains("OFFLINE: [ beta ]")
+    });
 }
 
 #[test]

@@ -10,7 +10,7 @@ use cib::{Element, options::cluster};
 use crmd_core::request::Request;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
-use transport::{config::Config, failed_start, local::LocalError, lock};
+use transport::{config::Config, failed_start, in_cluster, local::LocalError, lock};
 
 /// How long a node may take to leave if the configuration does not set `shutdown-escalation`.
 const ESCALATION: Duration = Duration::from_secs(20 * 60);
@@ -36,17 +36,30 @@ pub(crate) enum LeaveError {
     /// `systole cluster start` was run in the meantime.
     #[error("this node stays: `systole cluster start` was run in the meantime")]
     Stays,
+    /// crmd had run since the boot, and cannot start again.
+    #[error("{NOTHING_STOPPED}")]
+    CannotStart,
     /// Anything else.
     #[error("this node could not leave the cluster cleanly: {0}")]
     Failed(String),
 }
 
-/// Makes crmd stop everything and leave; a crmd that is not running has nothing to leave. `limit`: `None` means the
+/// Makes crmd stop everything and leave; a crmd that has left, or has not run since the boot, has nothing to leave. `limit`: `None` means the
 /// configured limit. `tell` is called with each progress line.
 ///
 /// # Errors
 /// The node is still a member, and its resources keep running.
 pub(crate) async fn leave(
+    config: &Config,
+    limit: Option<Duration>,
+    tell: impl Fn(&str),
+) -> Result<(), LeaveError> {
+    ask_to_leave(config, limit, tell).await?;
+    in_cluster::clear(&config.paths);
+    Ok(())
+}
+
+async fn ask_to_leave(
     config: &Config,
     limit: Option<Duration>,
     tell: impl Fn(&str),
@@ -76,10 +89,7 @@ pub(crate) async fn leave(
             // It has exited as requested, or it has crashed and is asked again when it is back.
             Err(CallError::Local(LocalError::NotRunning { .. }) | CallError::Gone(_)) => {
                 if !returns(config).await {
-                    if failed_start::reason(&config.paths.crmd_socket()).is_some() {
-                        tell(NOTHING_STOPPED);
-                    }
-                    return Ok(());
+                    return without_crmd(config, &tell).await;
                 }
                 if left.is_zero() {
                     let error = CallError::TimedOut(limit);
@@ -91,6 +101,26 @@ pub(crate) async fn leave(
             Err(error) => return Err(LeaveError::Failed(error.to_string())),
         }
     }
+}
+
+/// Says what it means that crmd is gone and does not come back.
+async fn without_crmd(config: &Config, tell: &impl Fn(&str)) -> Result<(), LeaveError> {
+    // A crmd that has left records that after it has closed its socket.
+    let until = Instant::now() + RETURN;
+    while in_cluster::is_recorded(&config.paths) && Instant::now() < until {
+        sleep(Duration::from_millis(20)).await;
+    }
+    let cannot_start = failed_start::reason(&config.paths.crmd_socket()).is_some();
+    match (in_cluster::is_recorded(&config.paths), cannot_start) {
+        (true, true) => return Err(LeaveError::CannotStart),
+        (true, false) => {
+            let why = "crmd has ended, so resources may still run here; run the command again";
+            return Err(LeaveError::Failed(why.to_owned()));
+        }
+        (false, true) => tell(NOTHING_STOPPED),
+        (false, false) => {}
+    }
+    Ok(())
 }
 
 async fn escalation(config: &Config) -> Duration {
@@ -201,7 +231,7 @@ impl LeaveError {
     /// Returns the error with advice, for the person who typed the command.
     pub(super) fn with_advice(self) -> Failure {
         match self {
-            Self::Stays => self.into(),
+            Self::Stays | Self::CannotStart => self.into(),
             Self::Failed(_) => {
                 format!("{self} (its daemons keep running, and some resources may have moved; --force stops the daemons anyway)").into()
             }

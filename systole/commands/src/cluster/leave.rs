@@ -146,7 +146,15 @@ async fn remove_self(
         }
     }
     majority::may_depart(config, limit).await?;
-    let stopped = stop::stop(config, Some(limit)).await;
+    let stopped = stop::stop(config, path, Some(limit)).await;
+    // A node whose files are damaged must still be able to give them up.
+    let stopped = stopped.or_else(|error| match error.downcast_ref() {
+        Some(LeaveError::CannotStart) => {
+            say(error);
+            Ok(())
+        }
+        _ => Err(error),
+    });
     stopped.map_err(|error| match error.downcast_ref() {
         Some(LeaveError::Stays) => format!(
             "'{own}' stays a member, because too few of the others run now to record its removal, \

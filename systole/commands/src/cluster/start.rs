@@ -25,13 +25,16 @@ use supervise::{STOPPING, SUPERVISOR};
 use tokio::time::sleep;
 use transport::{
     config::{self, Config},
-    durable,
+    durable, failed_start,
     local::REJECTED,
     lock,
 };
 
 /// How long a node that has started normally takes to be a member again.
 const ADMISSION: Duration = Duration::from_secs(3);
+
+/// How long daemons that were killed may take to be back.
+const REVIVAL: Duration = Duration::from_secs(30);
 
 /// How much of the end of the log is searched for an error.
 const TAIL_BYTES: u64 = 64 * 1024;
@@ -108,6 +111,19 @@ impl Start {
         }
         Ok(())
     }
+}
+
+/// Starts daemons that have been killed, and waits until crmd answers or has found that it cannot start.
+pub(super) async fn revive(config: &Config, path: &Path) -> Result<(), Failure> {
+    let (socket, until) = (config.paths.crmd_socket(), Instant::now() + REVIVAL);
+    begin(config, path)?;
+    while call::state(config).await.is_err()
+        && failed_start::reason(&socket).is_none()
+        && Instant::now() < until
+    {
+        sleep(Duration::from_millis(20)).await;
+    }
+    Ok(())
 }
 
 /// Returns whether all daemons are running, and nobody is stopping them.

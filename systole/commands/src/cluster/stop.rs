@@ -2,7 +2,7 @@
 
 use super::{
     Failure,
-    drain::{escalation_of, leave},
+    drain::{LeaveError, escalation_of, leave},
     majority,
     output::say,
 };
@@ -18,6 +18,7 @@ use supervise::{STOPPING, SUPERVISOR};
 use tokio::time::sleep;
 use transport::{
     config::Config,
+    in_cluster,
     lock::{self, Lock},
 };
 
@@ -50,25 +51,42 @@ impl Stop {
         Ok(full_stop::others(&mut source, limit).map_err(|failure| failure.text)?)
     }
 
-    pub(super) async fn run(&self, config: &Config) -> Result<(), Failure> {
+    pub(super) async fn run(&self, config: &Config, path: &Path) -> Result<(), Failure> {
         if self.force {
-            return end(config).await;
+            end(config).await?;
+            if in_cluster::is_recorded(&config.paths) {
+                say("No resource was stopped (--force): whatever ran here is still running.");
+            }
+            return Ok(());
         }
         if let Some(why) = majority::ends_with_this_node(config).await {
             say(format_args!(
                 "The cluster loses its quorum: {why}. The other nodes follow no-quorum-policy."
             ));
         }
-        stop(config, self.timeout.map(Duration::from_secs)).await
+        stop(config, path, self.timeout.map(Duration::from_secs)).await
     }
 }
 
 /// Leaves the cluster cleanly and ends the daemons.
-pub(super) async fn stop(config: &Config, limit: Option<Duration>) -> Result<(), Failure> {
+pub(super) async fn stop(
+    config: &Config,
+    path: &Path,
+    limit: Option<Duration>,
+) -> Result<(), Failure> {
+    if in_cluster::is_recorded(&config.paths)
+        && lock::holder(&config.paths.lock_file("crmd"))?.is_none()
+    {
+        say("The daemons have ended without stopping the resources: starting them again for that.");
+        super::start::revive(config, path).await?;
+    }
     let _held = hold(config)?;
-    let left = leave(config, limit, |line| say(line)).await;
-    left.map_err(super::drain::LeaveError::with_advice)?;
-    end(config).await
+    match leave(config, limit, |line| say(line)).await {
+        Ok(()) => end(config).await,
+        // The supervisor would only go on trying to start crmd.
+        Err(error @ LeaveError::CannotStart) => end(config).await.and(Err(error.into())),
+        Err(error) => Err(error.with_advice()),
+    }
 }
 
 /// Takes the lock that marks this node as being stopped.
