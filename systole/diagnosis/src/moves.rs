@@ -7,7 +7,7 @@ use cib::{
     Element,
     edit::{Action, Operation},
 };
-use client::{Failure, exit, time::Moment};
+use client::{Failure, exit, nodes, resources::Definition, time::Moment};
 use scheduler::view::{Kind, NodeIndex, ResourceIndex, Role, View};
 
 /// How the id of a preference for a node begins.
@@ -110,15 +110,67 @@ impl<'a> Move<'a> {
     }
 }
 
-/// Returns the constraints that moves and bans of this resource, or of any, have left.
+/// Returns the constraints that moves and bans of this resource, or of any, have left. The id of one may name another resource
+/// than the constraint itself, if the resource has been put into a group since.
 pub fn constraints<'d>(document: &'d Element, resource: Option<&str>) -> Vec<&'d Element> {
-    let is_meant = |id: &str| match resource {
-        Some(resource) => id == preference_id(resource) || id.starts_with(&ban_id(resource, "")),
-        None => id.starts_with(PREFER) || id.starts_with(BAN),
+    let is_meant = |constraint: &&Element| {
+        let id = constraint.id().unwrap_or_default();
+        is_manual(constraint)
+            && resource.is_none_or(|resource| {
+                constraint.attr("rsc") == Some(resource)
+                    || id == preference_id(resource)
+                    || id.starts_with(&ban_id(resource, ""))
+            })
     };
-    let all = locations(document);
-    all.filter(|location| location.id().is_some_and(is_meant))
-        .collect()
+    locations(document).filter(is_meant).collect()
+}
+
+fn is_manual(constraint: &Element) -> bool {
+    is_preference(constraint) || constraint.id().is_some_and(|id| id.starts_with(BAN))
+}
+
+/// Returns the location constraint that has this id, or has a rule with it.
+pub(crate) fn location<'d>(document: &'d Element, id: &str) -> Option<&'d Element> {
+    locations(document).find(|it| it.id() == Some(id) || it.find_id(id).is_some())
+}
+
+/// Returns the node of one of the [`constraints`], in either of its forms.
+#[must_use]
+pub fn node_of(constraint: &Element) -> Option<&str> {
+    let in_rule = || {
+        let mut parts = constraint.descendants();
+        parts
+            .find(|e| e.name() == "expression" && e.attr("attribute") == Some("#uname"))?
+            .attr("value")
+    };
+    constraint.attr("node").or_else(in_rule)
+}
+
+/// Returns the command that deletes any constraint or rule.
+pub(crate) fn removal_command(document: &Element, id: &str) -> Vec<String> {
+    let own = |words: &[&str]| words.iter().map(|w| (*w).to_owned()).collect();
+    let found = document
+        .child("configuration")
+        .and_then(|it| it.find_id(id));
+    let manual = found.filter(|it| it.name() == "rsc_location" && is_manual(it));
+    let resource = manual.and_then(|it| it.attr("rsc"));
+    if let Some(resource) = resource.filter(|it| Definition::find(document, it).is_some()) {
+        let node = manual.filter(|it| !is_preference(it)).and_then(node_of);
+        return match node.filter(|node| nodes::find(document, node).is_some()) {
+            Some(node) => own(&["crm_resource", "--clear", "-r", resource, "-N", node]),
+            None => own(&["crm_resource", "--clear", "-r", resource]),
+        };
+    }
+    let name = found.map_or("rsc_location", Element::name);
+    let xml = Element::new(name).with_attr("id", id).to_xml_compact();
+    own(&[
+        "cibadmin",
+        "--delete",
+        "-o",
+        "constraints",
+        "--xml-text",
+        &xml,
+    ])
 }
 
 /// Returns whether one of the [`constraints`] is a preference for a node, and not a ban.
@@ -178,9 +230,12 @@ impl Wish<'_> {
 
     /// Whether the preference takes the place of a constraint: an earlier preference for any node, or the ban from this one.
     pub(crate) fn replaces(&self, constraint: &Element) -> bool {
-        constraint.id().is_some_and(|id| {
+        let has_id = constraint.id().is_some_and(|id| {
             id == preference_id(self.resource) || id == ban_id(self.resource, self.node)
-        })
+        });
+        let is_own = is_manual(constraint) && constraint.attr("rsc") == Some(self.resource);
+        has_id
+            || is_own && (is_preference(constraint) || constraint.attr("node") == Some(self.node))
     }
 
     fn ban(&self) -> Element {

@@ -19,6 +19,7 @@ pub mod glance;
 mod limited;
 mod loss;
 mod lost_voters;
+mod monitors;
 mod network;
 mod pair;
 pub mod pauses;
@@ -33,6 +34,7 @@ mod services;
 mod split_address;
 mod staleness;
 pub mod takeover;
+mod undoing;
 mod votes;
 pub mod watchdogs;
 
@@ -164,7 +166,7 @@ impl Tool for Arguments {
 /// The cluster cannot be asked.
 pub fn unintended_problems(cib: &Element, view: &View) -> Result<Vec<Problem>, Failure> {
     let stops = by_hand::stops(cib, view).into_iter().map(|it| it.problem);
-    let others = by_hand::demotions(view).chain(by_hand::bans(cib, view));
+    let others = by_hand::demotions(cib, view).chain(by_hand::bans(cib, view));
     let intended = Vec::from_iter(stops.chain(others));
     let mut all = Answer::now(background::PATIENTLY)?.problems;
     all.retain(|problem| !intended.iter().any(|i| i.what == problem.what));
@@ -678,7 +680,7 @@ impl Answer {
         problems.extend(hidden.into_iter().map(problems::of_concern));
         problems.extend(pauses::with_pending(paused, view));
         problems.extend(doubles::problems(cib, view));
-        problems.extend(problems::lost_nodes(view, &cluster));
+        problems.extend(problems::lost_nodes(cib, view, &cluster));
         problems.extend(copies::awaited(cib, settled, now_s).filter(|_| cluster.quorum));
         let reported = match cluster.quorum {
             true => crate::copies::all(cib, view),
@@ -699,7 +701,7 @@ impl Answer {
         }
         problems.extend(devices::silence(&silent));
         if let Some(live) = live {
-            problems.extend(watchdogs::problems(live));
+            problems.extend(watchdogs::problems(cib, live));
             problems.extend(fencing::loops(live));
         }
         problems.extend(cuts.iter().map(Cut::problem));
@@ -717,19 +719,23 @@ impl Answer {
         problems.extend(links_elsewhere.iter().map(DownLink::problem));
         problems.extend(live.into_iter().flat_map(network::unused));
         problems.extend(rolling);
-        problems.extend(problems::other_nodes(view, &cluster));
+        problems.extend(problems::other_nodes(cib, view, &cluster));
         problems.extend(services.failed_before);
         let failed_starts = failed_starts::forgotten(failed_starts, view);
         let untold = failed_starts
             .iter()
             .filter(|it| !it.is_of_failing_check(view));
         problems.extend(untold.map(FailedStart::problem));
-        problems.extend(at_rest.as_deref().and_then(services::unwatched));
+        problems.extend(
+            at_rest
+                .as_deref()
+                .and_then(|it| services::unwatched(cib, it)),
+        );
         let seen = at_rest.as_deref();
         problems.extend(seen.and_then(|then| services::not_seen_yet(view, then, now_s)));
-        problems.extend(problems::unmanaged(view));
+        problems.extend(problems::unmanaged(cib, view));
         problems.extend(services.stopped);
-        problems.extend(by_hand::demotions(view));
+        problems.extend(by_hand::demotions(cib, view));
         problems.extend(by_hand::bans(cib, view));
         let votes = self::votes(view, live, &fencing, rules);
         let loss = loss::find(
@@ -773,7 +779,7 @@ impl Answer {
         notes.extend(live.and_then(network::near_misses));
         if !fencing.waived {
             let runs_twice = live.and_then(|live| lost_voters::runs_twice(view, live));
-            notes.extend(runs_twice.or_else(|| problems::ignores_quorum(view)));
+            notes.extend(runs_twice.or_else(|| problems::ignores_quorum(cib, view)));
         }
         notes.extend(live.and_then(|live| lost_voters::waits_unasked(cib, live, now_s)));
         notes.extend(live.and_then(|live| {
@@ -781,7 +787,7 @@ impl Answer {
         }));
         notes.extend(problems::stays_off(view, cib));
         notes.extend(problems::first_step(view).filter(|_| !fencing.waived));
-        notes.extend(fencing::notes(settled, cluster.quorum));
+        notes.extend(fencing::notes(cib, settled, cluster.quorum));
         notes.extend(copies::notes(&reported));
         notes.extend(checks::note(cib));
         notes.extend(converted::note(cib));

@@ -151,15 +151,11 @@ impl Edit {
                 let words = vec!["crm_attribute", "-N", node, "-z", "-n", name, "-v", value];
                 (words, true)
             }
-            Self::ForgetFailures(resource, node) => (
-                vec!["crm_failcount", "-D", "-r", resource, "-N", node],
-                true,
-            ),
-            Self::CleanUp(resource, node) => (
-                vec!["crm_resource", "--cleanup", "-r", resource, "-N", node],
+            Self::ForgetFailures(resource, node) | Self::CleanUp(resource, node) => (
+                vec!["systole", "service", "cleanup", resource, "--node", node],
                 false,
             ),
-            Self::Without(id) => return Some((removal(cib, id), true)),
+            Self::Without(id) => return Some((moves::removal_command(cib, id), true)),
             Self::Ticket(change, name) => {
                 let how = match change {
                     TicketChange::Grant => "--grant",
@@ -542,28 +538,6 @@ fn without(cib: &mut Element, id: &str) -> Result<(), Failure> {
 
 fn no_constraint(id: &str) -> Failure {
     Failure::no_such(format!("there is no constraint '{id}'"))
-}
-
-/// Returns the command that deletes a constraint or a rule.
-fn removal(cib: &Element, id: &str) -> Vec<String> {
-    let own = |words: &[&str]| words.iter().map(|w| (*w).to_owned()).collect();
-    if let Some(resource) = id.strip_prefix(moves::PREFER) {
-        return own(&["crm_resource", "--clear", "-r", resource]);
-    }
-    let ban = id.strip_prefix(moves::BAN);
-    if let Some((resource, node)) = ban.and_then(|rest| rest.rsplit_once("-on-")) {
-        return own(&["crm_resource", "--clear", "-r", resource, "-N", node]);
-    }
-    let name = cib.find_id(id).map_or("rsc_location", Element::name);
-    let xml = Element::new(name).with_attr("id", id).to_xml_compact();
-    own(&[
-        "cibadmin",
-        "--delete",
-        "-o",
-        "constraints",
-        "--xml-text",
-        &xml,
-    ])
 }
 
 fn set_meta(cib: &mut Element, resource: &str, name: &str, value: &str) -> Result<(), Failure> {

@@ -1,5 +1,6 @@
 //! This crate's integration tests, as one program: each further one would have to be linked too.
 
+mod advice;
 mod cib_files;
 mod clients;
 mod cluster;

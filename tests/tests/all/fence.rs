@@ -661,7 +661,7 @@ fn the_maintenance_switch_says_what_it_will_fire() {
         });
         has(
             says(command),
-            "first: repair web on beta, then: crm_resource --cleanup -N beta",
+            "first: repair web on beta, then: systole service cleanup --node beta",
         );
     }
     has(
@@ -669,7 +669,7 @@ fn the_maintenance_switch_says_what_it_will_fire() {
         "This FENCES beta",
     );
     cluster.on("beta", "rm /run/stuck");
-    cluster.on("alpha", "crm_resource --cleanup -N beta");
+    cluster.on("alpha", "systole service cleanup --node beta");
     cluster.rest();
     cluster.on("alpha", "systole fence enable --node beta");
     cluster.rest();

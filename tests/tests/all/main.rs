@@ -1,6 +1,7 @@
 //! This crate's integration tests, as one program: each further one would have to be linked too.
 
 mod addresses;
+mod advice;
 mod agents;
 mod alerts;
 mod bad_days;

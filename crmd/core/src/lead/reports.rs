@@ -150,7 +150,7 @@ impl Coordinator {
 
 /// The step that makes it needless to fence a running node.
 fn clean_up(node: &NodeName) -> String {
-    format!("repair what failed there, then: crm_resource --cleanup -N {node}")
+    format!("repair what failed there, then: systole service cleanup --node {node}")
 }
 
 fn alive_after_its_end(local: &Local, node: &NodeName) -> Option<Finding> {
@@ -176,7 +176,7 @@ fn left_running(local: &Local, node: &NodeName) -> Option<Finding> {
 }
 
 fn given_up(me: &NodeName, stuck: &Stuck) -> Finding {
-    let clean_up = |what: String| format!("fix the cause, then: crm_resource --cleanup {what}");
+    let clean_up = |what: String| format!("fix the cause, then: systole service cleanup {what}");
     let (node, what, next) = match stuck {
         Stuck::NoFenceDevice => {
             let what = "No fence device is configured: nothing is started".to_owned();
@@ -186,17 +186,17 @@ fn given_up(me: &NodeName, stuck: &Stuck) -> Finding {
         Stuck::Blocked { resource, node } => (
             node.as_str().into(),
             format!("{resource} is blocked on {node}: the cluster neither stops nor recovers it"),
-            clean_up(format!("-r {resource}")),
+            clean_up(resource.to_string()),
         ),
         Stuck::GivenUp { resource } => (
             me.clone(),
             format!("{resource} has failed, and there is no node left to start it on"),
-            clean_up(format!("-r {resource}")),
+            clean_up(resource.to_string()),
         ),
         Stuck::Standby { node } => (
             node.as_str().into(),
             format!("{node} is in standby because something failed there"),
-            clean_up(format!("-N {node}")),
+            clean_up(format!("--node {node}")),
         ),
     };
     finding("resource", &node, LASTING_MS, what, next)

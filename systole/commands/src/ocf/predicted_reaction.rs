@@ -42,7 +42,7 @@ pub(super) fn of(subject: &Subject, ordered: &Ordered, rc: i32) -> Vec<String> {
     let effective_code = ocf_runner::effective_code(rc);
     if effective_code == ordered.expected {
         let degraded =
-            "continue, and show it as degraded until you clean it up ('crm_resource --cleanup')";
+            "continue, and show it as degraded until you clean it up ('systole service cleanup')";
         return vec![degraded.to_owned()];
     }
     if action.operation == "monitor" && action.interval_ms == 0 && matches!(effective_code, 0 | 8) {
@@ -239,7 +239,7 @@ fn nothing(on_fail: Option<&str>, view: &View, subject: &Subject) -> String {
     match (on_fail, resource) {
         (Some("ignore"), _) => "ignore it (on-fail=ignore)".to_owned(),
         (_, Some(r)) if r.blocked => {
-            "leave it as it is until you check it and clean it up ('crm_resource --cleanup')".to_owned()
+            "leave it as it is until you check it and clean it up ('systole service cleanup')".to_owned()
         }
         (_, Some(r)) if r.maintenance || !r.managed => {
             "leave it alone: it is not managed, or in maintenance".to_owned()

@@ -254,10 +254,8 @@ impl Cleanup {
         let mut source = Source::from_environment()?;
         source.live()?;
         let document = source.document()?;
-        let subject = self
-            .name
-            .as_ref()
-            .map(|name| Subject::find(&document, name));
+        let subject = self.name.as_ref();
+        let subject = subject.map(|name| Subject::of_failure(&document, name));
         let subject = subject.transpose()?;
         let everything = [String::new()];
         let ids = subject.as_ref().map_or(&everything[..], |s| &s.ids);
@@ -292,7 +290,7 @@ impl Cleanup {
             return Err(Failure::new(exit::ERROR, text));
         }
         report.line("The failures are forgotten.");
-        if let Some(subject) = subject {
+        if let Some(subject) = subject.filter(|it| Subject::find(&document, &it.name).is_ok()) {
             subject.conclude(&document, &view, Goal::Reached, report)?;
         }
         Ok(exit::OK)

@@ -18,7 +18,7 @@ use serde_json::json;
 use std::collections::BTreeSet;
 
 pub(super) struct Subject {
-    name: String,
+    pub(super) name: String,
     /// The resource with that name, then the others of its service.
     pub(super) ids: Vec<String>,
     /// The ids of the primitives in the first.
@@ -49,6 +49,26 @@ impl Subject {
                 .filter_map(Element::id)
                 .map(str::to_owned)
                 .collect(),
+        })
+    }
+
+    /// Like `find`, but it also takes the names under which the status reports failures: those of an instance, of a part of a bundle,
+    /// and of a resource that has been deleted.
+    pub(super) fn of_failure(document: &Element, name: &str) -> Result<Self, Failure> {
+        Self::find(document, name).or_else(|failure| {
+            let view = View::of(document, client::time::now_s());
+            let mut all = view.resources.indexed();
+            let (at, _) = all
+                .find(|(_, it)| it.id == name || it.name == name)
+                .ok_or(failure)?;
+            let top = &view.resources[view.top_of(at)].id;
+            Self::find(document, top).or_else(|_| {
+                Ok(Self {
+                    name: top.clone(),
+                    ids: vec![top.clone()],
+                    primitives: [top.clone()].into(),
+                })
+            })
         })
     }
 

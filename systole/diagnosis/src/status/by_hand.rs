@@ -1,12 +1,13 @@
 //! Stops, moves and bans that administrators made by hand and may have forgotten.
 
 use crate::{
-    moves::{BAN, PREFER},
+    moves::{self, BAN, PREFER},
     rolling::StoredPlan,
     status::{
         causes::{Basis, Finding},
         is_disabled,
         problems::{Problem, problem},
+        undoing,
     },
     verification::retries::meta,
     what_if::Edit,
@@ -39,15 +40,15 @@ pub(super) fn stops(cib: &Element, view: &View) -> Vec<Finding> {
     }
     let findings = stopped.iter().filter_map(|at| {
         let (name, subjects) = parts.remove_entry(id(at))?;
+        let option = resource::TARGET_ROLE.name;
         let command = match stopped_service(at) {
             Some(_) => format!("systole service start {name}"),
-            None => format!("crm_resource -r {name} -m -p target-role -v Started"),
+            None => undoing::meta_attribute(cib, name, option, "Started"),
         };
         let stop = problem(
             format!("{name} is configured to stay stopped (target-role=Stopped): the cluster does not start it."),
             format!("to start it again: {command}"),
         );
-        let option = resource::TARGET_ROLE.name;
         let starts = subjects.iter().map(|at| Edit::Meta(id(at).to_owned(), option.to_owned(), "Started".to_owned()));
         Some(Finding {
             problem: starts.fold(stop, Problem::by),
@@ -69,14 +70,15 @@ fn services(cib: &Element) -> BTreeMap<&str, &str> {
 }
 
 /// Resources that are configured not to be promoted.
-pub(super) fn demotions(view: &View) -> impl Iterator<Item = Problem> {
+pub(super) fn demotions<'a>(cib: &'a Element, view: &'a View) -> impl Iterator<Item = Problem> {
     let top = view.top.iter().filter_map(|at| view.resources.get(*at));
     top.filter(|r| r.promotable && is_kept_unpromoted(r))
         .map(|r| {
             let name = &r.name;
+            let command = undoing::meta_attribute(cib, name, resource::TARGET_ROLE.name, "Started");
             problem(
                 format!("{name} is configured not to be promoted (target-role=Unpromoted)."),
-                format!("to allow promotion again: crm_resource -r {name} -m -d target-role"),
+                format!("to allow promotion again: {command}"),
             )
         })
 }
@@ -106,13 +108,13 @@ pub(super) fn bans(cib: &Element, view: &View) -> Vec<Problem> {
     let all = constraints_once(cib, view).into_iter();
     let lasting = all.filter(|c| !c.prefers && c.end.is_none());
     let problems = lasting.map(|c| {
-        let (name, node, id) = (&c.resource, &c.node, &c.id);
+        let (name, node, id, removal) = (&c.resource, &c.node, &c.id, &c.removal);
         problem(
             format!(
                 "{name} may not {} on {node}: a manual move or ban ({id}) is still in effect.",
                 c.forbidden
             ),
-            format!("if it is no longer needed: crm_resource --clear -r {name}"),
+            format!("if it is no longer needed: {removal}"),
         )
         .by(Edit::Without(id.clone()))
     });
@@ -123,7 +125,7 @@ pub(super) fn bans(cib: &Element, view: &View) -> Vec<Problem> {
 pub(super) fn notes(cib: &Element, view: &View) -> Vec<Problem> {
     let all = constraints_once(cib, view).into_iter();
     let notes = all.filter(|c| c.prefers || c.end.is_some()).map(|c| {
-        let (name, node, id) = (&c.resource, &c.node, &c.id);
+        let (name, node, id, removal) = (&c.resource, &c.node, &c.id, &c.removal);
         let what = match c.prefers {
             true => format!(
                 "{name} returns to {node} whenever it can: it was moved there manually ({id})"
@@ -138,11 +140,11 @@ pub(super) fn notes(cib: &Element, view: &View) -> Vec<Problem> {
         match &c.end {
             Some(end) => problem(
                 format!("{what}, until {end}."),
-                format!("nothing to do; to end it now: crm_resource --clear -r {name}"),
+                format!("nothing to do; to end it now: {removal}"),
             ),
             None => problem(
                 format!("{what}."),
-                format!("if it may stay where it is: crm_resource --clear -r {name}"),
+                format!("if it may stay where it is: {removal}"),
             )
             .by(Edit::Without(id.clone())),
         }
@@ -159,6 +161,8 @@ struct Constraint {
     /// What a ban forbids: to run, or to be promoted.
     forbidden: &'static str,
     end: Option<String>,
+    /// The command that removes it.
+    removal: String,
 }
 
 /// Returns each constraint once. The view repeats one on a group for each member.
@@ -177,20 +181,26 @@ fn constraints_once(cib: &Element, view: &View) -> Vec<Constraint> {
     let mut found = Vec::new();
     let mut seen = BTreeSet::new();
     for (id, resource, node, forbidden) in bans.chain(moves) {
-        let prefers = id.starts_with(PREFER);
-        let is_ours = prefers || id.starts_with(BAN);
-        if !is_ours || !seen.insert(id) {
+        // A constraint with an expiry date appears under the id of its rule.
+        let has_prefix = |id: &&str| id.starts_with(PREFER) || id.starts_with(BAN);
+        let whole = Some(id.as_str())
+            .filter(has_prefix)
+            .and_then(|id| moves::location(cib, id));
+        let Some(id) = whole.and_then(Element::id).filter(|id| seen.insert(*id)) else {
             continue;
-        }
+        };
+        let prefers = id.starts_with(PREFER);
+        let words = moves::removal_command(cib, id);
+        let removal = Vec::from_iter(words.iter().map(|word| process::shell::typed(word)));
         let names = view.resources.get(resource).zip(view.nodes.get(node));
         found.extend(names.map(|(resource, node)| Constraint {
-            // A constraint with an expiry date appears under the id of its rule.
-            id: id.trim_end_matches("-rule").to_owned(),
+            id: id.to_owned(),
+            removal: removal.join(" "),
             resource: resource.name.clone(),
             node: node.name.clone(),
             prefers,
             forbidden,
-            end: ends.get(id.as_str()).copied().map(in_words),
+            end: ends.get(id).copied().map(in_words),
         }));
     }
     found

@@ -37,12 +37,14 @@ fn of_earlier_services(cib: &Element) -> Option<Problem> {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    let first = names.first()?;
+    let commands = names.iter();
+    let commands = commands.map(|name| format!("systole service set {name} --reset-connections"));
+    let commands = commands.reduce(|all, next| format!("{all} && {next}"))?;
     Some(problem(
         format!(
             "Clients of {}{more} are not told when the address moves, so one that waits for an answer may hang.",
             names.join(", ")
         ),
-        format!("systole service set {first} --reset-connections"),
+        commands,
     ))
 }

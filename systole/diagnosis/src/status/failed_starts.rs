@@ -150,8 +150,8 @@ impl FailedStart {
                 scheduler::show_moment(self.at_ms.div_euclid(1_000))
             ),
             format!(
-                "fix the cause on {node} (systole history {resource} shows the agent's output), then: crm_resource --cleanup -r \
-                 {resource} -N {node}"
+                "fix the cause on {node} (systole history {resource} shows the agent's output), then: systole service cleanup \
+                 {resource} --node {node}"
             ),
         )
     }

@@ -7,7 +7,6 @@ use crate::status::{
     failed_starts, fence_faults, loss, pauses,
     pending::{self, Pending},
     problems::{self, Problem, problem},
-    services,
     settled_state::{self, Limit},
     watchdogs,
 };
@@ -384,7 +383,7 @@ impl Fencing {
             {
                 found.push(problem(
                     format!("{} was not fenced: {}", shot.node, shot.reason),
-                    "fix what failed, then: crm_resource --cleanup",
+                    "fix what failed, then: systole service cleanup",
                 ));
             }
             Some(shot) => found.push(shot.failure()),
@@ -498,9 +497,9 @@ impl Fenceable {
         problems.extend(pauses::with_pending(&live.pauses, &view));
         problems.extend(fencing.problems(&view, &super::stopped(&live)));
         problems.extend(devices::silence(&devices::silent(&live, &fencing)));
-        problems.extend(watchdogs::problems(&live));
+        problems.extend(watchdogs::problems(&cib, &live));
         problems.extend(loops(&live));
-        let mut notes = notes(settled, live.quorate);
+        let mut notes = notes(&cib, settled, live.quorate);
         notes.extend(fencing.unknown_times(&live));
         notes.extend(fencing.unknown.iter().cloned());
         Ok(Self {
@@ -650,7 +649,7 @@ fn is_watched(view: &View, device: ResourceIndex) -> bool {
 
 /// Notes on devices that run without a recurring monitor. If such a device dies, nobody notices until a node has to be
 /// fenced. Without a quorum all monitors have been stopped, so there are no such notes.
-pub(super) fn notes(settled: &View, quorum: bool) -> Vec<Problem> {
+pub(super) fn notes(cib: &Element, settled: &View, quorum: bool) -> Vec<Problem> {
     let devices = settled.resources.indexed().filter(|(_, r)| {
         problems::is_device(r) && r.managed && !r.maintenance && !r.running_on.is_empty()
     });
@@ -661,7 +660,7 @@ pub(super) fn notes(settled: &View, quorum: bool) -> Vec<Problem> {
             format!(
                 "Fence device {name} has no recurring monitor: nobody would notice if it failed."
             ),
-            services::watch(name),
+            super::monitors::advice(cib, &[(name, false)]),
         )
     });
     notes.collect()

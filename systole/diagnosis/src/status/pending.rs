@@ -44,11 +44,11 @@ pub fn unclean(view: &View) -> Vec<Pending> {
             ),
             (true, Some((task, resource))) => (
                 format!("{task} of {resource} failed there"),
-                format!("repair {resource} on {name}, then: crm_resource --cleanup -N {name}"),
+                format!("repair {resource} on {name}, then: systole service cleanup --node {name}"),
             ),
             (true, None) => (
                 "it is UNCLEAN".to_owned(),
-                format!("repair what failed on {name}, then: crm_resource --cleanup -N {name}"),
+                format!("repair what failed on {name}, then: systole service cleanup --node {name}"),
             ),
         };
         Pending {

@@ -1,6 +1,6 @@
 //! Problems of the cluster as a whole and of its nodes, each with what to do about it.
 
-use super::{Cluster, pauses, pending};
+use super::{Cluster, pauses, pending, undoing};
 use crate::drill::claim::Claim;
 pub(super) use crate::view::in_service::is_device;
 use crate::{verification::advice, view::in_service, waiver, what_if::Edit};
@@ -61,7 +61,7 @@ impl fmt::Display for Problem {
 }
 
 /// The cluster options that keep resources stopped.
-fn stopped_by_options(view: &View) -> impl Iterator<Item = Problem> {
+fn stopped_by_options<'a>(cib: &'a Element, view: &'a View) -> impl Iterator<Item = Problem> {
     let options = || view.resources.iter().map(|r| Some(r.stopped_by?.name));
     let mut names: std::collections::BTreeSet<&str> = options().flatten().collect();
     // This one is worth a warning before the first resource is added.
@@ -71,7 +71,10 @@ fn stopped_by_options(view: &View) -> impl Iterator<Item = Problem> {
             .stop_all
             .then_some(cluster::STOP_ALL_RESOURCES.name),
     );
-    names.into_iter().map(move |name| {
+    let settings = names.into_iter();
+    let settings = settings.filter_map(|name| options::find(&[options::CLUSTER], name));
+    settings.map(move |setting| {
+        let name = setting.name;
         let which = if options().all(|o| o == Some(name)) {
             "All"
         } else {
@@ -79,7 +82,7 @@ fn stopped_by_options(view: &View) -> impl Iterator<Item = Problem> {
         };
         problem(
             format!("{which} resources are configured to be stopped ({name})."),
-            format!("to let them run again: crm_attribute -n {name} -D"),
+            format!("to let them run again: {}", undoing::option(cib, setting)),
         )
     })
 }
@@ -99,11 +102,14 @@ pub(super) fn whole(
     if options.maintenance {
         let finding = problem(
             "The whole cluster is in maintenance mode: failures are neither detected nor recovered.",
-            "when the work is done: crm_attribute -n maintenance-mode -D",
+            format!(
+                "when the work is done: {}",
+                undoing::option(cib, &cluster::MAINTENANCE_MODE)
+            ),
         );
         found.push(finding.by(option(cluster::MAINTENANCE_MODE.name, "false")));
     }
-    found.extend(stopped_by_options(view));
+    found.extend(stopped_by_options(cib, view));
     if !options.fencing && !waiver::holds(cib, view) {
         found.push(fencing_disabled(cib, view));
     }
@@ -143,7 +149,7 @@ fn fencing_disabled(cib: &Element, view: &View) -> Problem {
 }
 
 /// Returns the name under which a cluster option is already set. Using its other name would set the option twice.
-fn name_in_use(cib: &Element, option: &'static options::Setting) -> &'static str {
+pub(super) fn name_in_use(cib: &Element, option: &'static options::Setting) -> &'static str {
     let configuration = cib.child("configuration");
     let config = configuration.and_then(|c| c.child("crm_config"));
     let pairs = config.into_iter().flat_map(Element::descendants);
@@ -403,13 +409,13 @@ fn quorum(view: &View, cluster: &Cluster) -> Option<Problem> {
 }
 
 /// A warning about `no-quorum-policy=ignore`, which is safe only as long as the other nodes can fence.
-pub(super) fn ignores_quorum(view: &View) -> Option<Problem> {
+pub(super) fn ignores_quorum(cib: &Element, view: &View) -> Option<Problem> {
     let options = &view.summary.options;
     (options.no_quorum_policy == "ignore").then(|| {
         problem(
             "A node that is cut off from the others keeps its resources running (no-quorum-policy=ignore): until it is \
              fenced, they may run twice.",
-            "to make it stop everything, as by default: crm_attribute -n no-quorum-policy -D",
+            format!("to make it stop everything, as by default: {}", undoing::option(cib, &cluster::NO_QUORUM_POLICY)),
         )
     })
 }
@@ -422,7 +428,10 @@ pub(super) fn stays_off(view: &View, cib: &Element) -> Option<Problem> {
         let option = name_in_use(cib, &cluster::FENCING_ACTION);
         problem(
             format!("A node that is fenced stays off until somebody powers it on ({option}=off)."),
-            format!("to make it reboot, as by default: crm_attribute -n {option} -D"),
+            format!(
+                "to make it reboot, as by default: {}",
+                undoing::option(cib, &cluster::FENCING_ACTION)
+            ),
         )
     })
 }
@@ -586,20 +595,21 @@ fn stranger(name: &str) -> Problem {
 }
 
 /// Problems of nodes that are lost or left resources running: those wait until somebody acts.
-pub(super) fn lost_nodes(view: &View, cluster: &Cluster) -> Vec<Problem> {
-    nodes(view, cluster, &|node, running| {
+pub(super) fn lost_nodes(cib: &Element, view: &View, cluster: &Cluster) -> Vec<Problem> {
+    nodes(cib, view, cluster, &|node, running| {
         node.unclean || !node.online && !running.is_empty()
     })
 }
 
 /// Problems of all other nodes that are not simply online.
-pub(super) fn other_nodes(view: &View, cluster: &Cluster) -> Vec<Problem> {
-    nodes(view, cluster, &|node, running| {
+pub(super) fn other_nodes(cib: &Element, view: &View, cluster: &Cluster) -> Vec<Problem> {
+    nodes(cib, view, cluster, &|node, running| {
         !node.unclean && (node.online || running.is_empty())
     })
 }
 
 fn nodes(
+    cib: &Element,
     view: &View,
     cluster: &Cluster,
     is_meant: &dyn Fn(&Node, &[&str]) -> bool,
@@ -620,7 +630,7 @@ fn nodes(
         }
         match is_stranger(n, cluster) {
             true => Some(stranger(&n.name)),
-            false => node(view, cluster, n, &running),
+            false => node(cib, view, cluster, n, &running),
         }
     });
     problems.collect()
@@ -634,7 +644,13 @@ fn without_primary(view: &View) -> Option<&str> {
     })
 }
 
-fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option<Problem> {
+fn node(
+    cib: &Element,
+    view: &View,
+    cluster: &Cluster,
+    node: &Node,
+    running: &[&str],
+) -> Option<Problem> {
     let name = &node.name;
     let is_here = |at: NodeIndex| view.nodes.get(at).is_some_and(|n| n.name == *name);
     let locked = view
@@ -708,7 +724,7 @@ fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option
         ),
         n if n.standby_onfail => problem(
             format!("Node {name} is in standby because something failed there."),
-            format!("once that is fixed: crm_resource --cleanup -N {name}"),
+            format!("once that is fixed: systole service cleanup --node {name}"),
         ),
         n if n.standby && cluster.is_rolling => problem(
             format!("Node {name} is in standby during a rolling maintenance: it runs nothing."),
@@ -727,7 +743,10 @@ fn node(view: &View, cluster: &Cluster, node: &Node, running: &[&str]) -> Option
         .by(Edit::Standby(name.clone(), false)),
         n if n.maintenance => problem(
             format!("Node {name} is in maintenance: failures there are not detected."),
-            format!("when the work is done: crm_attribute -N {name} -n maintenance -D"),
+            format!(
+                "when the work is done: {}",
+                undoing::node_attribute(cib, name, node::MAINTENANCE.name)
+            ),
         )
         .by(Edit::Attribute(
             name.clone(),
@@ -750,7 +769,7 @@ pub(super) fn capital(text: &str) -> String {
 }
 
 /// Resources that the cluster does not manage. A group that is unmanaged as a whole counts once.
-pub(super) fn unmanaged(view: &View) -> Vec<Problem> {
+pub(super) fn unmanaged(cib: &Element, view: &View) -> Vec<Problem> {
     if view.summary.options.maintenance {
         return Vec::new();
     }
@@ -778,27 +797,34 @@ pub(super) fn unmanaged(view: &View) -> Vec<Problem> {
     };
     let alone = all.filter(|at| is_alone(*at) && !is_explained(*at));
     let alone = alone.filter_map(|at| view.resources.get(at));
-    alone.map(left_alone).collect()
+    alone.map(|it| left_alone(cib, it)).collect()
 }
 
-fn left_alone(r: &Resource) -> Problem {
-    let name = &r.name;
-    let option = match r.maintenance {
-        true => resource::MAINTENANCE.name,
-        false => resource::IS_MANAGED.name,
-    };
-    problem(
+fn left_alone(cib: &Element, r: &Resource) -> Problem {
+    let (name, is_managed) = (&r.name, resource::IS_MANAGED.name);
+    let mut settings = Vec::from_iter(
+        r.maintenance
+            .then_some((resource::MAINTENANCE.name, "false")),
+    );
+    // Maintenance hides whether the resource is unmanaged as well.
+    if !r.maintenance || undoing::is_mentioned(cib, name, is_managed) {
+        settings.push((is_managed, "true"));
+    }
+    let commands = settings.iter();
+    let commands =
+        commands.map(|(option, value)| undoing::meta_attribute(cib, name, option, value));
+    let finding = problem(
         format!("{name} is not managed: the cluster neither starts, stops nor recovers it."),
-        format!("to have it managed again: crm_resource -r {name} -m -d {option}"),
-    )
-    .by(handed_back(name, option))
-}
-
-fn handed_back(resource: &str, option: &str) -> Edit {
-    let value = if option == resource::MAINTENANCE.name {
-        "false"
-    } else {
-        "true"
-    };
-    Edit::Meta(resource.to_owned(), option.to_owned(), value.to_owned())
+        format!(
+            "to have it managed again: {}",
+            Vec::from_iter(commands).join(" && ")
+        ),
+    );
+    settings.iter().fold(finding, |finding, (option, value)| {
+        finding.by(Edit::Meta(
+            name.clone(),
+            (*option).to_owned(),
+            (*value).to_owned(),
+        ))
+    })
 }

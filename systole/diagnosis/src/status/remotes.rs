@@ -47,7 +47,7 @@ pub(super) fn never_joined(view: &View, name: &str) -> Problem {
         ),
         format!(
             "if the name is mistyped, delete the connection: crm_resource --delete --resource {name} --resource-type primitive; \
-             otherwise start systole there, and then: crm_resource --cleanup --resource {name}"
+             otherwise start systole there, and then: systole service cleanup {name}"
         ),
     )
 }

@@ -4,7 +4,7 @@
 use super::{
     by_hand,
     causes::{Basis, Causes, Finding},
-    is_disabled,
+    is_disabled, monitors,
     problems::{self, Problem, problem},
 };
 use crate::{
@@ -110,7 +110,7 @@ impl Services {
 
 /// The problem of running resources without a recurring monitor: their state is only what was true when they started.
 /// `settled`: the state once the cluster is idle and every monitor has been scheduled.
-pub(super) fn unwatched(settled: &View) -> Option<Problem> {
+pub(super) fn unwatched(cib: &Element, settled: &View) -> Option<Problem> {
     if settled.summary.options.maintenance {
         return None;
     }
@@ -138,15 +138,20 @@ pub(super) fn unwatched(settled: &View) -> Option<Problem> {
         is_dark.then_some((&resource.name, parts))
     });
     let dark: Vec<_> = dark.collect();
-    let first = dark.first().and_then(|(_, parts)| parts.first());
-    let first = &settled.resources.get(*first?)?.name;
+    let firsts = dark
+        .iter()
+        .filter_map(|(_, parts)| settled.resources.get(*parts.first()?));
+    let firsts = Vec::from_iter(firsts.map(|it| (&*it.name, it.role == Role::Promoted)));
+    if firsts.is_empty() {
+        return None;
+    }
     let names: Vec<&str> = dark.iter().map(|(name, _)| name.as_str()).collect();
     Some(problem(
         format!(
             "Nothing monitors {}: without a recurring monitor a failure goes unnoticed, also in this report.",
             names.join(", ")
         ),
-        watch(first),
+        monitors::advice(cib, &firsts),
     ))
 }
 
@@ -179,14 +184,6 @@ pub(super) fn not_seen_yet(view: &View, settled: &View, now_s: i64) -> Option<Pr
             "wait a few seconds and run this again",
         )
     })
-}
-
-/// The advice to add a monitor to a primitive.
-pub(super) fn watch(name: &str) -> String {
-    format!(
-        "add a monitor operation: cibadmin --modify --xml-text '<primitive id=\"{name}\"><operations>\
-         <op id=\"{name}-monitor\" name=\"monitor\" interval=\"10s\" enabled=\"true\"/></operations></primitive>'"
-    )
 }
 
 struct Service<'v> {
@@ -352,7 +349,7 @@ impl Service<'_> {
     }
 
     fn clean_up(&self) -> String {
-        let command = format!("crm_resource --cleanup -r {}", self.resource.name);
+        let command = format!("systole service cleanup {}", self.resource.name);
         match self.failures.as_ref().and_then(|f| f.changed.as_ref()) {
             Some(change) => format!("since then {change}; to try again: {command}"),
             None => format!("fix the cause, then: {command}"),

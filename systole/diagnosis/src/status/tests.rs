@@ -334,7 +334,7 @@ fn what_has_failed_and_runs_again() {
           web    Started on alpha
 
         1. web: monitor failed on gamma (exit code 7, 1970-01-01 00:00:50Z). It has been running again since 1970-01-01 00:01:02Z.
-           -> fix the cause, then: crm_resource --cleanup -r web"#]].assert_eq(&shown_at(&text, 100));
+           -> fix the cause, then: systole service cleanup web"#]].assert_eq(&shown_at(&text, 100));
 }
 
 #[test]
@@ -390,7 +390,7 @@ fn one_screen() {
         4. Nothing monitors web: without a recurring monitor a failure goes unnoticed, also in this report.
            -> add a monitor operation: cibadmin --modify --xml-text '<primitive id="web"><operations><op id="web-monitor" name="monitor" interval="10s" enabled="true"/></operations></primitive>'
         5. db may not run on alpha: a manual move or ban (cli-ban-db-on-alpha) is still in effect.
-           -> if it is no longer needed: crm_resource --clear -r db
+           -> if it is no longer needed: crm_resource --clear -r db -N alpha
 
         Good to know:
         1. alpha is the only node online: if it is lost, nothing runs.
@@ -664,7 +664,7 @@ fn with_a_dead_fence_device_everything_waits() {
           web    Started on alpha
 
         1. fence is down: start failed on alpha, beta, gamma (exit code 1). fence will not be tried again on alpha, beta, gamma until you clean it up.
-           -> fix the cause, then: crm_resource --cleanup -r fence
+           -> fix the cause, then: systole service cleanup fence
         2. No fence device is running: if a node is lost, its resources wait until it has rebooted or you confirm that it is off.
            -> see why: systole explain fence
 
@@ -686,7 +686,7 @@ fn what_does_not_run_now_does_not_survive() {
           server  Stopped
 
         1. server is down: start failed on alpha, beta, gamma (exit code 1). server will not be tried again on alpha, beta, gamma until you clean it up.
-           -> fix the cause, then: crm_resource --cleanup -r server"#]].assert_eq(&spare_section(&never_starts(&text, "server", kind)));
+           -> fix the cause, then: systole service cleanup server"#]].assert_eq(&spare_section(&never_starts(&text, "server", kind)));
 }
 
 #[test]
@@ -711,7 +711,7 @@ fn nobody_is_promoted_in_its_place() {
           dbs    Started on alpha (promoted), beta, gamma
 
         1. Nothing monitors dbs: without a recurring monitor a failure goes unnoticed, also in this report.
-           -> add a monitor operation: cibadmin --modify --xml-text '<primitive id="db"><operations><op id="db-monitor" name="monitor" interval="10s" enabled="true"/></operations></primitive>'
+           -> add a monitor operation: cibadmin --modify --xml-text '<primitive id="db"><operations><op id="db-monitor" name="monitor" interval="10s" role="Promoted" enabled="true"/></operations></primitive>'
 
         Good to know:
         1. If alpha is lost, dbs will not be promoted anywhere.
@@ -741,11 +741,11 @@ fn a_fence_device_that_nobody_watches() {
           web    Started on alpha
 
         1. Nothing monitors web: without a recurring monitor a failure goes unnoticed, also in this report.
-           -> add a monitor operation: cibadmin --modify --xml-text '<primitive id="web"><operations><op id="web-monitor" name="monitor" interval="10s" enabled="true"/></operations></primitive>'
+           -> add a monitor operation: cibadmin --modify --xml-text '<primitive id="web"><operations><op id="web-monitor-10s" name="monitor" interval="10s" enabled="true"/></operations></primitive>'
 
         Good to know:
         1. Fence device fence has no recurring monitor: nobody would notice if it failed.
-           -> add a monitor operation: cibadmin --modify --xml-text '<primitive id="fence"><operations><op id="fence-monitor" name="monitor" interval="10s" enabled="true"/></operations></primitive>'"#]]
+           -> add a monitor operation: cibadmin --modify --xml-text '<primitive id="fence"><operations><op id="fence-monitor-10s" name="monitor" interval="10s" enabled="true"/></operations></primitive>'"#]]
     .assert_eq(&spare_section(&text));
 }
 
@@ -830,11 +830,11 @@ fn moves_and_bans_that_are_still_in_force() {
           db     Started on beta
 
         1. web may not run on beta: a manual move or ban (cli-ban-web-on-beta) is still in effect.
-           -> if it is no longer needed: crm_resource --clear -r web
+           -> if it is no longer needed: crm_resource --clear -r web -N beta
 
         Good to know:
         1. db may not run on gamma: it was banned from there manually (cli-ban-db-on-gamma), until 2026-12-21 08:00:00Z.
-           -> nothing to do; to end it now: crm_resource --clear -r db
+           -> nothing to do; to end it now: crm_resource --clear -r db -N gamma
         2. web returns to alpha whenever it can: it was moved there manually (cli-prefer-web).
            -> if it may stay where it is: crm_resource --clear -r web"#]].assert_eq(&shown(&three(&both, by_hand, &runs)));
 }
@@ -997,9 +997,9 @@ fn a_node_on_which_a_start_has_failed_is_no_spare() {
           web    Started on alpha
 
         1. web failed to start on beta (exit code 1, 'bad file', 1970-01-01 00:00:00Z) and has not run there since: beta may be unable to take it over.
-           -> fix the cause on beta (systole history web shows the agent's output), then: crm_resource --cleanup -r web -N beta
+           -> fix the cause on beta (systole history web shows the agent's output), then: systole service cleanup web --node beta
         2. web failed to start on gamma (exit code 1, 'bad file', 1970-01-01 00:00:00Z) and has not run there since: gamma may be unable to take it over.
-           -> fix the cause on gamma (systole history web shows the agent's output), then: crm_resource --cleanup -r web -N gamma
+           -> fix the cause on gamma (systole history web shows the agent's output), then: systole service cleanup web --node gamma
 
         Good to know:
         1. If alpha is lost, web will not run anywhere.
@@ -1032,9 +1032,10 @@ fn a_host_that_answers_is_no_node_that_answers() {
 #[test]
 fn a_monitor_that_the_loss_of_quorum_has_stopped_is_not_missed() {
     let text = web_on_alpha().replace(DEVICE_WATCHED, "");
-    let view = View::of(&Element::parse(&text).unwrap(), 0);
-    assert_eq!(fencing::notes(&view, true).len(), 1);
-    assert!(fencing::notes(&view, false).is_empty());
+    let cib = Element::parse(&text).unwrap();
+    let view = View::of(&cib, 0);
+    assert_eq!(fencing::notes(&cib, &view, true).len(), 1);
+    assert!(fencing::notes(&cib, &view, false).is_empty());
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Which nodes are fenced by their watchdogs, and what is missing for that.
 
 use super::problems::{Problem, problem};
+use cib::{Element, options::cluster::FENCING_WATCHDOG_TIMEOUT};
 use crmd_core::view::{MemberView, NodeView};
 
 /// The nodes that count as reset after a while if they are lost.
@@ -19,7 +20,7 @@ fn names(live: &NodeView, is_meant: impl Fn(&MemberView) -> bool) -> Vec<String>
 }
 
 /// Watchdogs that the cluster relies on but that are not there, or the other way round.
-pub(super) fn problems(live: &NodeView) -> Option<Problem> {
+pub(super) fn problems(cib: &Element, live: &NodeView) -> Option<Problem> {
     let is_relied_on = live.relies_on_watchdogs;
     let odd = names(live, |m| {
         m.state == "online" && m.watchdog_ms.is_some() != is_relied_on
@@ -32,7 +33,7 @@ pub(super) fn problems(live: &NodeView) -> Option<Problem> {
         ),
         false => problem(
             format!("A watchdog resets {odd} when the quorum is lost, but the other nodes do not rely on that."),
-            "with fencing enabled: crm_attribute -n stonith-watchdog-timeout -v 10s",
+            format!("with fencing enabled: crm_attribute -n {} -v 10s", super::problems::name_in_use(cib, &FENCING_WATCHDOG_TIMEOUT)),
         ),
     })
 }

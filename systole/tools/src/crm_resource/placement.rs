@@ -109,18 +109,7 @@ pub(super) fn clear(
 fn is_about(constraint: &Element, arguments: &Arguments) -> bool {
     let node = arguments.node.as_deref();
     let is_move = moves::is_preference(constraint);
-    node.is_none() || node_of(constraint) == node || (arguments.force && is_move)
-}
-
-/// Returns the node of a constraint, in either of its forms.
-fn node_of(constraint: &Element) -> Option<&str> {
-    let in_rule = || {
-        let mut parts = constraint.descendants();
-        parts
-            .find(|e| e.name() == "expression" && e.attr("attribute") == Some("#uname"))?
-            .attr("value")
-    };
-    constraint.attr("node").or_else(in_rule)
+    node.is_none() || moves::node_of(constraint) == node || (arguments.force && is_move)
 }
 
 /// Returns whether the constraint has expired.

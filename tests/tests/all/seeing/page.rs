@@ -280,12 +280,12 @@ fn one_fault_has_one_remedy_in_the_status_and_on_the_page() {
     lab.run(&format!("cibadmin --create -o constraints -X '{order}'"));
     lab.rest();
 
-    let remedy = "crm_resource --cleanup -r web";
+    let remedy = "systole service cleanup web";
     let (status, page) = (lab.run("systole status || true"), ann.curl("/", ""));
     for shown in [&status, &page] {
         assert_has(shown, "Down as a result: proxy.");
         assert_has(shown, remedy);
-        assert_eq!(shown.matches("--cleanup").count(), 1, "{shown}");
+        assert_eq!(shown.matches("service cleanup").count(), 1, "{shown}");
     }
     assert_has(&page, ">1 problem<");
     assert_has(&page, "group, not in service");

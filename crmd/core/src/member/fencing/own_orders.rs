@@ -18,7 +18,7 @@ pub(crate) const AGAIN_MS: u64 = 1_000;
 
 /// Why the last node is not fenced.
 pub(crate) const LAST_NODE: &str = "no other node is available to switch it on again or to take over: to restart this \
-     host, run reboot; after a failure, fix the cause, then run: crm_resource --cleanup";
+     host, run reboot; after a failure, fix the cause, then run: systole service cleanup";
 
 /// The orders so far.
 #[derive(Clone, Debug, Default)]

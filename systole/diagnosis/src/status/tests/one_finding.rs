@@ -21,7 +21,7 @@ fn the_members_behind_a_failed_one_are_part_of_its_problem() {
     let text = never_starts(&three(&resources, "", &[]), "disk", DUMMY);
     expect![[r#"
         1. disk is down: start failed on alpha, beta, gamma (exit code 1). disk will not be tried again on alpha, beta, gamma until you clean it up. Also down in its group: server, address.
-           -> fix the cause, then: crm_resource --cleanup -r disk
+           -> fix the cause, then: systole service cleanup disk
         2. other is not running anywhere.
            -> see why: systole explain other"#]].assert_eq(&problems(&text));
 }
@@ -91,7 +91,7 @@ fn what_needs_a_failed_resource_is_part_of_its_problem() {
     let text = never_starts(&behind(&primitive("db", "Dummy")), "db", DUMMY);
     expect![[r#"
         1. db is down: start failed on alpha, beta, gamma (exit code 1). db will not be tried again on alpha, beta, gamma until you clean it up. Down as a result: proxy, address, server.
-           -> fix the cause, then: crm_resource --cleanup -r db"#]].assert_eq(&problems(&text));
+           -> fix the cause, then: systole service cleanup db"#]].assert_eq(&problems(&text));
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn the_members_before_a_failed_one_are_part_of_its_problem() {
     let text = never_starts(&three(&group, "", &[]), "last", DUMMY);
     expect![[r#"
         1. last is down: start failed on alpha, beta, gamma (exit code 1). last will not be tried again on alpha, beta, gamma until you clean it up. Also down in its group: address, server.
-           -> fix the cause, then: crm_resource --cleanup -r last"#]].assert_eq(&problems(&text));
+           -> fix the cause, then: systole service cleanup last"#]].assert_eq(&problems(&text));
 }
 
 #[test]
