@@ -18,6 +18,7 @@ mod persistence;
 mod primary;
 mod replica;
 mod rules;
+mod sentinel;
 mod server;
 pub(crate) mod settings;
 mod silence;

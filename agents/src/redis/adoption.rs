@@ -4,9 +4,9 @@
 //! says until it ends. No other server is ever taken for the resource's own.
 
 use super::{
-    client::{Client, Trouble},
+    client::Client,
     instance::Instance,
-    server,
+    sentinel, server,
     settings::{self, Settings},
 };
 use crate::{listening, programs::in_seconds};
@@ -19,9 +19,6 @@ use std::{
 
 /// The parameter with the run ids of the servers that the resource takes over, separated by spaces.
 pub const ADOPTS: &str = "adopts";
-
-/// Every Sentinel subscribes to this channel on each server that it manages.
-const SENTINELS_CHANNEL: &str = "__sentinel__:hello";
 
 /// A server that runs on this node at the port of a resource.
 #[derive(Clone, Debug)]
@@ -80,7 +77,7 @@ impl Running {
             is_primary: info.is_primary,
             is_linked: info.is_linked,
             history: info.position.history,
-            has_sentinel: has_sentinel(&client).map_err(String::from),
+            has_sentinel: sentinel::is_connected(&client, in_seconds(10)).map_err(String::from),
         }))
     }
 }
@@ -133,16 +130,6 @@ fn drift(settings: &Settings, client: &Client, is_logging: bool) -> Option<Strin
     } else {
         None
     }
-}
-
-/// A login may lack either command.
-fn has_sentinel(client: &Client) -> Result<bool, Trouble> {
-    let subscribers = client.ask(&["pubsub", "numsub", SENTINELS_CHANNEL], in_seconds(5));
-    let has_any = subscribers.map(|(_, count): (String, u64)| count > 0);
-    has_any.or_else(|_| {
-        let clients: String = client.ask(&["client", "list"], in_seconds(5))?;
-        Ok(clients.contains(" name=sentinel-"))
-    })
 }
 
 impl Instance<'_> {

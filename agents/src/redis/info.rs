@@ -19,6 +19,8 @@ pub(crate) struct Info {
     pub(crate) is_syncing: bool,
     pub(crate) is_loading: bool,
     pub(crate) has_keys: bool,
+    /// A client has subscribed to a channel.
+    pub(crate) has_channels: bool,
     /// A replica has no keys, and no offset from which it could continue. It has never had data, or has dropped it for a full
     /// synchronization. In that case `position` still describes the dropped data.
     pub(crate) is_blank: bool,
@@ -101,6 +103,7 @@ impl Info {
             unlinked_s: unlinked_s.filter(|s| *s <= age_s),
             is_loading: field("loading") == Some("1"),
             has_keys,
+            has_channels: number("pubsub_channels") > Some(0),
             is_blank: has_no_offset && !has_keys,
             is_logging: field("aof_enabled") == Some("1")
                 && field("aof_last_write_status") == Some("ok"),

@@ -7,6 +7,7 @@ use super::{
     neighbours,
     replica::Occasion,
     rules::Hints,
+    sentinel,
     settings::Settings,
     state::State,
     ways::Way,
@@ -136,7 +137,10 @@ impl<'c> Instance<'c> {
             return Ok(self.not_running());
         };
         let (is_primary, tended) = match self.look(server) {
-            Ok(info) => (info.is_primary, self.tend_with(info, Occasion::Monitor)),
+            Ok(info) => {
+                self.look_for_sentinel(&info);
+                (info.is_primary, self.tend_with(info, Occasion::Monitor))
+            }
             Err(Trouble::Late | Trouble::Busy) => return Err(self.verdict()),
             // It closes its socket just before it ends.
             Err(_)
@@ -338,6 +342,9 @@ impl<'c> Instance<'c> {
         mut report: Report,
         hints: &Hints,
     ) -> Result<(), String> {
+        if self.state.has_sentinel {
+            sentinel::add_to(&mut report, &self.cluster()?.service());
+        }
         let cluster = self.cluster()?;
         let me = cluster.me.clone();
         report.for_agents = serde_json::to_value(hints).unwrap_or_default();

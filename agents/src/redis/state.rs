@@ -12,6 +12,8 @@ pub(super) struct State {
     pub(super) process: Option<Process>,
     /// The agent has not started it, so it lacks the agent's socket.
     pub(super) is_adopted: bool,
+    /// A Sentinel was connected to the server at the last monitor.
+    pub(super) has_sentinel: bool,
     /// The login that has worked last.
     pub(super) login: Option<Login>,
     /// The run id of a server that has been the record's primary.

@@ -457,6 +457,19 @@ impl Taker {
         for (name, unit) in self.units(need.rivals()) {
             self.not_enabled(&name, &unit);
         }
+        if need.is_redis() && need.is_promotable {
+            self.no_sentinel(need);
+        }
+    }
+
+    /// A Sentinel that was only stopped comes back at the next boot. It may be meant for another Redis, so this is a warning.
+    fn no_sentinel(&mut self, need: &Need) {
+        for name in rivals::sentinels(Path::new("/etc/systemd/system")) {
+            self.remarks.insert(durability::warning(
+                format!("systemd starts {name} at every boot, and a Sentinel that manages {} would undo what the cluster does", need.id),
+                format!("systemctl disable --now {name}"),
+            ));
+        }
     }
 
     fn defaults(&mut self, need: &Need) -> BTreeMap<String, PathBuf> {

@@ -1,6 +1,6 @@
 //! Names the units as which Debian, Red Hat and SUSE would start the server of a resource agent.
 
-use std::path::Path;
+use std::{fs, path::Path};
 
 /// `kind` is the type of the agent. A node has only some of the units, and one may be an alias of an earlier one.
 pub(super) fn of<'p>(kind: &str, parameter: impl Fn(&str) -> Option<&'p str>) -> Vec<String> {
@@ -40,9 +40,58 @@ pub(super) fn of<'p>(kind: &str, parameter: impl Fn(&str) -> Option<&'p str>) ->
     }
 }
 
+/// The units of Sentinel that a target wants. Their names vary: `redis-sentinel`, `valkey-sentinel`, `redis6-sentinel`, an instance such
+/// as `redis-sentinel@shop`, or just `sentinel`. `folder` is the one in which `systemctl enable` makes its links.
+pub(super) fn sentinels(folder: &Path) -> Vec<String> {
+    let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
+    let wants = entries(folder).map(|it| it.path());
+    let wants = wants.filter(|it| {
+        it.extension()
+            .is_some_and(|end| end == "wants" || end == "requires")
+    });
+    let files = wants.flat_map(|it| entries(&it)).map(|it| it.file_name());
+    let units = files.filter_map(|it| Some(it.to_str()?.strip_suffix(".service")?.to_owned()));
+    let mut found = Vec::from_iter(units.filter(|it| is_sentinel(it)));
+    found.sort();
+    found.dedup();
+    found
+}
+
+/// Other products have that word in their names too.
+fn is_sentinel(unit: &str) -> bool {
+    let is_of_redis = ["redis", "valkey"].iter().any(|it| unit.contains(it));
+    let mut words = unit.split(['-', '_', '@']);
+    is_of_redis && unit.contains("sentinel")
+        || words.next() == Some("sentinel") && words.all(|it| it.parse::<u16>().is_ok())
+        || unit.starts_with("sentinel@")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_enabled_sentinel_is_found_under_the_name_that_its_distribution_gives_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let wants = folder.path().join("multi-user.target.wants");
+        fs::create_dir(&wants).unwrap();
+        let enabled = [
+            "redis-sentinel",
+            "redis-sentinel@shop",
+            "redis6-sentinel",
+            "sentinel",
+            "sentinel_26379",
+            "valkey-sentinel",
+        ];
+        for unit in enabled
+            .iter()
+            .chain(&["redis-server", "sentinelone", "sentinel-agent"])
+        {
+            fs::write(wants.join(format!("{unit}.service")), "").unwrap();
+        }
+        fs::write(folder.path().join("valkey-sentinel@disabled.service"), "").unwrap();
+        assert_eq!(sentinels(folder.path()), enabled);
+    }
 
     #[test]
     fn some_units_are_named_after_a_path() {

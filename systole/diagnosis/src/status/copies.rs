@@ -13,6 +13,7 @@ use crmd_core::{
     generation::is_hold,
 };
 use scheduler::view::{NodeIndex, NodeKind, Role, View};
+use std::collections::BTreeSet;
 
 /// The ways in which the configuration would lose data.
 pub(super) fn risks(cib: &Element) -> impl Iterator<Item = Problem> {
@@ -96,7 +97,7 @@ pub(super) fn incomplete(copies: &[Copy]) -> impl Iterator<Item = Problem> {
         copies.iter().any(is_its)
     };
     // The primary lacks a standby because of the problems of the others, so it comes last.
-    copies.iter().rev().filter(has_primary).filter_map(|copy| {
+    let all = copies.iter().rev().filter(has_primary).filter_map(|copy| {
         let Copy {
             resource,
             node,
@@ -114,7 +115,10 @@ pub(super) fn incomplete(copies: &[Copy]) -> impl Iterator<Item = Problem> {
             .as_ref()
             .filter(|_| report.state != State::Waiting);
         told.map(of_advice).or(late)
-    })
+    });
+    // Each copy reports a problem of the whole service in the same words.
+    let mut said = BTreeSet::new();
+    all.filter(move |it| said.insert(it.what.clone()))
 }
 
 /// The held copies that are starting beside a primary. Their nodes report nothing on them yet.

@@ -29,9 +29,10 @@ fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
     let (file, on_first) = ("/run/node/redis/sentinel.conf", |words: &str| {
         cluster.lab.sh(first, &format!("redis-cli {words}")).text
     });
-    cluster.run(&format!(
+    let sentinel = format!(
         "echo 'sentinel monitor db {host} 6379 1' | install -o redis /dev/stdin {file} && {start} {file} --sentinel --daemonize yes"
-    ));
+    );
+    cluster.run(&sentinel);
     WAIT.until("Sentinel manages a primary with two replicas", || {
         on_first("info replication").matches("state=online").count() == 2
             && on_first("pubsub channels").contains("sentinel")
@@ -53,6 +54,12 @@ fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
     assert_has(&cluster.refused(&add, 78), "has no 'masterauth'");
     cluster.run(&format!("sed -i '$d' {config}"));
 
+    let wants = "/etc/systemd/system/multi-user.target.wants";
+    cluster.on(
+        "beta",
+        &format!("mount -t tmpfs own /etc/systemd && install -D /dev/null {wants}/valkey-sentinel.service"),
+    );
+
     let servers = |site: &tests::cluster::Cluster| {
         NODES.map(|it| site.on(it, "redis-cli info server | grep run_id"))
     };
@@ -63,10 +70,14 @@ fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
     let redis = Redis(Site::add(cluster, &options));
     let site = &redis.0;
     assert_has(&site.added, "The primary that runs on gamma is taken over");
+    assert_has(&site.added, "systemctl disable --now valkey-sentinel");
     WAIT.until("the replicas count", || {
         site.status(first).matches("standby, asynchronous").count() == 2
     });
-    assert_eq!((site.primary(), servers(&site.cluster)), (first, before));
+    assert_eq!(
+        (site.primary(), servers(&site.cluster)),
+        (first, before.clone())
+    );
     let counted = site.client("cat /run/lab/counted");
     let is_whole = counted
         .lines()
@@ -74,6 +85,18 @@ fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
         .all(|(line, number)| line.parse() == Ok(number));
     assert!(is_whole && !counted.is_empty(), "{counted}");
     assert_has(&site.cluster.run(&site.add_command), "db is unchanged");
+
+    // The Sentinel returns, as at a boot. The report alone changes nothing.
+    let reports = || {
+        site.status(first)
+            .matches("A Sentinel is connected to db")
+            .count()
+    };
+    site.cluster.run(&sentinel);
+    WAIT.until("the status names the Sentinel", || reports() == 1);
+    site.cluster.run("redis-cli -p 26379 shutdown");
+    WAIT.until("the problem has ended", || reports() == 0);
+    assert_eq!((site.primary(), servers(&site.cluster)), (first, before));
 
     redis.write(1..=100, 2);
     site.cluster.on(first, "redis-cli shutdown nosave");
