@@ -100,17 +100,11 @@ impl Watchdog {
 
 fn open(settings: &config::Watchdog, is_promised: bool) -> io::Result<Box<dyn Device>> {
     let is_kernels = fs::metadata(&settings.device)?.file_type().is_char_device();
+    insist(settings.check_hardware(), is_promised)?;
     if !is_kernels {
-        consent(settings, "it is not a device")?;
         let mut stand_in = StandIn(settings.device.clone(), settings.timeout_ms());
         stand_in.feed()?;
         return Ok(Box::new(stand_in));
-    }
-    if is_virtual_machine() {
-        consent(
-            settings,
-            "it stops counting when this virtual machine is paused",
-        )?;
     }
     let mut device = Kernel(File::options().write(true).open(&settings.device)?);
     match device.set_up(settings, is_promised) {
@@ -120,21 +114,18 @@ fn open(settings: &config::Watchdog, is_promised: bool) -> io::Result<Box<dyn De
     }
 }
 
-fn consent(settings: &config::Watchdog, weakness: &str) -> io::Result<()> {
-    match settings.allow_virtual {
-        true => Ok(()),
-        false => Err(io::Error::other(format!(
-            "{weakness}, so resources could run twice (to accept that, set allow_virtual = true under [watchdog])"
-        ))),
+/// Refuses a watchdog that is not safe, unless an earlier run of the daemon has started it. The cluster then counts on its timer, and
+/// a refusal would either stop that timer or let it reset this host.
+fn insist(safety: Result<(), String>, is_promised: bool) -> io::Result<()> {
+    match safety {
+        Err(weakness) if is_promised => {
+            tracing::error!(
+                "the watchdog is not safe, and will be refused after the next boot or stop of this node: {weakness}"
+            );
+            Ok(())
+        }
+        checked => checked.map_err(io::Error::other),
     }
-}
-
-fn is_virtual_machine() -> bool {
-    let processors = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    processors
-        .split_whitespace()
-        .any(|flag| flag == "hypervisor")
-        || fs::exists("/sys/hypervisor/type").unwrap_or(false)
 }
 
 /// A device of the kernel's watchdog interface (Linux, `Documentation/watchdog/watchdog-api.rst`).
@@ -154,16 +145,13 @@ impl Kernel {
         // SAFETY: for this request the kernel writes one `watchdog_info`, which has the size of `Info`.
         let info = unsafe { ioctl(&self.0, Getter::<GET_SUPPORT, Info>::new()) }?;
         if info[8..].starts_with(b"Software Watchdog") {
-            consent(
-                settings,
-                "it is softdog, which stops counting when the kernel hangs",
-            )?;
+            let weakness = "it is softdog, which stops counting when the kernel hangs";
+            insist(settings.consent(weakness), is_promised)?;
         }
-        match outlives_the_daemon(&info, self.has_no_way_out()) {
-            // Closing it now would stop the timer that the cluster counts on.
-            Err(error) if is_promised => tracing::error!("the watchdog is not safe: {error}"),
-            checked => checked?,
-        }
+        insist(
+            outlives_the_daemon(&info, self.has_no_way_out()),
+            is_promised,
+        )?;
         let mut timeout_s = i32::from(settings.timeout_s);
         // SAFETY: for this request the kernel reads one `int` and writes it back.
         unsafe { ioctl(&self.0, Updater::<SET_TIMEOUT, i32>::new(&mut timeout_s)) }?;
@@ -189,11 +177,11 @@ impl Kernel {
 }
 
 /// Checks that the timer keeps running when the device is closed without notice.
-fn outlives_the_daemon(info: &Info, has_no_way_out: bool) -> io::Result<()> {
+fn outlives_the_daemon(info: &Info, has_no_way_out: bool) -> Result<(), String> {
     let options = u32::from_ne_bytes([info[0], info[1], info[2], info[3]]);
     match options & MAGIC_CLOSE != 0 || has_no_way_out {
         true => Ok(()),
-        false => Err(io::Error::other(
+        false => Err(String::from(
             "its driver has no \"magic close\", so the timer stops when this daemon dies (load the driver with nowayout=1, or use another watchdog)",
         )),
     }
@@ -264,6 +252,13 @@ mod tests {
     }
 
     #[test]
+    fn a_daemon_that_would_refuse_the_running_watchdog_does_not_let_it_reset_the_host() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        assert!(watchdog(file.path(), false).feed(&At(0), 100, true));
+        assert_eq!(fs::read_to_string(file.path()).unwrap().trim(), "5000");
+    }
+
+    #[test]
     fn a_driver_that_stops_when_the_daemon_dies_does_not_count() {
         let driver = |options: u32| {
             let mut info = [0; 40];
@@ -275,7 +270,7 @@ mod tests {
         assert!(outlives_the_daemon(&usual, false).is_ok());
         assert!(outlives_the_daemon(&stopping, true).is_ok());
         let said = outlives_the_daemon(&stopping, false).unwrap_err();
-        assert!(said.to_string().contains("nowayout=1"), "{said}");
+        assert!(said.contains("nowayout=1"), "{said}");
     }
 
     #[test]

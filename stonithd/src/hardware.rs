@@ -33,15 +33,11 @@ pub(crate) async fn look(node: &str, root: &Path, run_dir: &Path) -> Machine {
         true => own_controller().await.unwrap_or_default(),
         false => String::new(),
     };
-    let processor = read("proc/cpuinfo");
     Machine {
         node,
         vendor: read("sys/class/dmi/id/sys_vendor"),
         product: read("sys/class/dmi/id/product_name"),
-        is_virtual: processor
-            .split_whitespace()
-            .any(|flag| flag == "hypervisor")
-            || root.join("sys/hypervisor/type").exists(),
+        is_virtual: transport::hardware::is_virtual_machine(root),
         has_controller,
         controller,
         is_rented: root.join(INSTALLER).exists() || read("etc/hosts").contains("Hetzner Online"),

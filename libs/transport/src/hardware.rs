@@ -3,6 +3,10 @@
 //! Every daemon names its hardware when it greets, and the others remember that with its boot. A machine that is not recognised
 //! only has to wait for another proof. So two machines must never look alike, but one may change.
 
+mod virtual_machine;
+
+pub use virtual_machine::is_virtual_machine;
+
 use crate::{
     checked,
     config::{Config, Paths},

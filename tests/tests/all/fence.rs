@@ -480,6 +480,15 @@ fn watchdogs_fence_without_a_device() {
         status.contains("watchdogs on alpha, beta, gamma"),
         "{status}"
     );
+    // As after an upgrade that has recognised the machine as virtual, the new daemons would refuse the watchdog that runs.
+    let allow = |from: &str, to: &str| {
+        let edit = format!("s/^allow_virtual = {from}/allow_virtual = {to}/");
+        lab.on("alpha", &format!("sed -i '{edit}' $SYSTOLE_CONFIG"));
+    };
+    allow("true", "false");
+    let refusal = lab.sh("alpha", "systole cluster restart");
+    refusal.ends(1, &["nothing was restarted", "allow_virtual = true"]);
+    allow("false", "true");
     // Only its watchdog ends a suspended node.
     lab.drill("pause", &[]).ends(0, &["by its watchdog"]);
     // The daemon may feed for 3 s without a lease, and the kernel once more when it dies 5 s later.

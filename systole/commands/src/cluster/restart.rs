@@ -104,14 +104,22 @@ fn reads_format(config: &Config) -> Result<(), Failure> {
     }
 }
 
-/// Refuses if the watchdog is running and the new daemon would not feed it.
+/// Refuses if the watchdog is running and the new daemon would not feed it, or would not accept it.
 async fn keeps_watchdog(config: &Config) -> Result<(), Failure> {
     let members = call::state(config).await.map(|state| state.members);
     let mut members = members.iter().flatten();
     let runs = members.any(|m| *m.node == *config.node.name && m.watchdog_ms.is_some());
-    match runs && config.watchdog.is_none() {
-        false => Ok(()),
-        true => Err("the watchdog is running, but [watchdog] was removed from the configuration, so a restart would reset \
+    match &config.watchdog {
+        _ if !runs => Ok(()),
+        Some(watchdog) => watchdog.check_hardware().map_err(|weakness| {
+            let device = watchdog.device.display();
+            format!(
+                "nothing was restarted, because the new daemons do not accept the watchdog {device}: {weakness}. To give it up instead, \
+                 set up a fence device, run 'systole cluster stop', remove [watchdog], and run 'systole cluster start'"
+            )
+            .into()
+        }),
+        None => Err("the watchdog is running, but [watchdog] was removed from the configuration, so a restart would reset \
              this host; to give it up, run 'systole cluster stop', then 'systole cluster start'"
             .to_owned()
             .into()),

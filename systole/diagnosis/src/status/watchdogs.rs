@@ -29,7 +29,7 @@ pub(super) fn problems(cib: &Element, live: &NodeView) -> Option<Problem> {
     (!odd.is_empty()).then(|| match is_relied_on {
         true => problem(
             format!("No watchdog is running on {odd}, although stonith-watchdog-timeout is set: only a device can fence there."),
-            "add [watchdog] to /etc/systole/systole.toml there, then: systole cluster restart; if it has that, see its log",
+            "add [watchdog] to /etc/systole/systole.toml there, then: systole cluster restart; if it has that, see its log: the watchdog of a virtual machine is refused without allow_virtual = true",
         ),
         false => problem(
             format!("A watchdog resets {odd} when the quorum is lost, but the other nodes do not rely on that."),
