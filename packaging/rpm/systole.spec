@@ -90,6 +90,15 @@ Requires: systole
 %install
 cp -a "%{staged}/." "%{buildroot}"
 
+# Some versions of rpm skip only the package whose script has failed, so each package refuses for itself.
+%pretrans -p <lua>
+@REFUSAL@
+%pretrans -n corosync -p <lua>
+@REFUSAL@
+%pretrans -n pacemaker -p <lua>
+@REFUSAL@
+%pretrans -n pacemaker-cli -p <lua>
+@REFUSAL@
 %pre
 # This repeats sysusers.d/systole.conf, whose form is too new for the systemd of older distributions.
 getent group haclient >/dev/null || groupadd -r haclient || exit

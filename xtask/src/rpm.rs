@@ -55,11 +55,24 @@ pub(crate) fn package(
     // The package pacemaker-schemas has these files, and sbd cannot be installed without it.
     fs::remove_dir_all(root.join("usr/share/pacemaker"))?;
     let spec = write_spec(&work, revision, &files(&root, "/usr")?)?;
+    build(&work, &root, &spec, compression)?;
+    let name = format!("systole-{}-{revision}.{ARCH}.rpm", dist::VERSION);
+    fs::create_dir_all(dir)?;
+    let (built, package) = (work.join("RPMS"), dir.join(name));
+    fs::copy(built.join("systole.rpm"), &package)?;
+    for (name, file) in STAND_INS.iter().zip(stand_ins(&package)) {
+        fs::copy(built.join(format!("{name}.rpm")), file)?;
+    }
+    Ok(package)
+}
+
+/// Builds the packages of a spec file from the files below `root`, into `RPMS` in `work`.
+fn build(work: &Path, root: &Path, spec: &Path, compression: Compression) -> io::Result<()> {
     let mut build = Command::new("rpmbuild");
     for (name, path) in [
-        ("_topdir", &work),
+        ("_topdir", work),
         ("_dbpath", &work.join("db")),
-        ("staged", &root),
+        ("staged", root),
     ] {
         build
             .arg("--define")
@@ -71,15 +84,7 @@ pub(crate) fn package(
         Compression::Xz => "--define=_binary_payload w3.xzdio",
         Compression::None => "--define=_binary_payload w0.gzdio",
     });
-    run::output(build.args(["-bb", "--quiet"]).arg(spec))?;
-    let name = format!("systole-{}-{revision}.{ARCH}.rpm", dist::VERSION);
-    fs::create_dir_all(dir)?;
-    let (built, package) = (work.join("RPMS"), dir.join(name));
-    fs::copy(built.join("systole.rpm"), &package)?;
-    for (name, file) in STAND_INS.iter().zip(stand_ins(&package)) {
-        fs::copy(built.join(format!("{name}.rpm")), file)?;
-    }
-    Ok(package)
+    run::output(build.args(["-bb", "--quiet"]).arg(spec)).map(drop)
 }
 
 /// Checks the spec file alone, which needs no build.
@@ -119,6 +124,7 @@ fn write_spec(work: &Path, revision: u32, files: &str) -> io::Result<PathBuf> {
         .replace("@VERSION@", dist::VERSION)
         .replace("@REVISION@", &revision.to_string())
         .replace("@DATE@", &date)
+        .replace("@REFUSAL@", &script("rpm/refuse.lua")?)
         .replace("@PRERM@", &script("debian/prerm")?)
         .replace("@POSTRM@", &script("debian/postrm")?)
         .replace("@FILES@", files);
@@ -136,4 +142,52 @@ fn files(root: &Path, path: &str) -> io::Result<String> {
     let below = fs::read_dir(staged)?
         .map(|entry| files(root, &format!("{path}/{}", entry?.file_name().display())));
     below.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Runs `$1` in the background until `$2` is its name, then installs the packages in a database of their own, and lists them.
+    /// The other scripts and all files are left out, because they would change this machine.
+    const INSTALL: &str = r#"rm -rf installed; $1 1h >/dev/null 2>&1 &
+        until pgrep -x "$2" >/dev/null; do sleep 0.01; done
+        rpm --dbpath "$PWD/installed" --upgrade --nodeps --nopre --nopost --noposttrans --excludepath /usr RPMS/*.rpm 2>&1
+        echo installed: $(rpm --dbpath "$PWD/installed" --query --all --queryformat '%{NAME}\n' | sort)."#;
+
+    #[test]
+    #[ignore = "needs root and rpm"]
+    fn no_package_is_installed_while_a_real_pacemaker_runs() {
+        if !run::is_root() || !run::exists("rpmbuild") {
+            return println!("skipped: the refusal of the RPM package: it needs root and rpm");
+        }
+        let work = dist::empty_folder("rpm-refusal").unwrap();
+        let (root, spec) = (work.join("root"), write_spec(&work, 1, "").unwrap());
+        for line in fs::read_to_string(&spec).unwrap().lines() {
+            if let Some(folder) = line.strip_prefix("%dir /") {
+                fs::create_dir_all(root.join(folder)).unwrap();
+            }
+        }
+        build(&work, &root, &spec, Compression::None).unwrap();
+        for program in ["corosync", "pacemaker-execd", "systole"] {
+            fs::copy("/bin/sleep", work.join(program)).unwrap();
+        }
+        symlink("systole", work.join("pacemakerd")).unwrap();
+        let beside = |command: &str, name: &str| {
+            let mut shell = Command::new("unshare");
+            shell.args(["--pid", "--fork", "--kill-child", "--mount-proc", "--net"]);
+            shell.args(["sh", "-c", INSTALL, "sh", command, name]);
+            run::output(shell.current_dir(&work)).unwrap()
+        };
+        for name in ["corosync", "pacemaker-execd"] {
+            let said = beside(&format!("./{name}"), name);
+            let is_refused = said.contains(&format!("because {name} (process "));
+            assert!(is_refused && said.ends_with("installed: ."), "{said}");
+        }
+        let in_container = beside("unshare --pid --fork ./corosync", "corosync");
+        for said in [in_container, beside("./pacemakerd", "pacemakerd")] {
+            let all = "installed: corosync pacemaker pacemaker-cli systole.";
+            assert!(said.ends_with(all), "{said}");
+        }
+    }
 }

@@ -12,6 +12,7 @@ mod capture;
 mod inheritance;
 pub mod leftover;
 pub mod memory;
+mod named;
 mod procfs;
 pub mod remains;
 mod running_time;
@@ -23,6 +24,7 @@ pub mod threads;
 
 pub use capture::Captured;
 pub use inheritance::close_files_on_exec;
+pub use named::named;
 pub use procfs::{below, start_time};
 pub use tasks::spawn;
 

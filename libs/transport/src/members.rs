@@ -146,7 +146,8 @@ impl List {
     }
 
     /// Returns the members from when this node joined: with their keys if they were saved then.
-    fn first(config: &Config) -> Self {
+    #[must_use]
+    pub fn first(config: &Config) -> Self {
         let saved = Self::read(&first_list_file(config));
         let saved = saved.inspect_err(|reason| warn!("{reason}; using the configuration file"));
         let saved = saved.ok().filter(|list| !list.members.is_empty());

@@ -16,6 +16,7 @@ mod leave;
 mod majority;
 mod membership;
 mod output;
+mod pacemaker;
 mod rejoin;
 mod restart;
 mod setup;
@@ -141,7 +142,7 @@ fn act(verb: Verb, path: PathBuf, report: &mut Report) -> Result<(), Failure> {
     let path = std::path::absolute(path)?;
     // These have runtimes of their own.
     match &verb {
-        Verb::Start(start) if start.verb.foreground => return supervisor::run(&path),
+        Verb::Start(start) if start.verb.foreground => return supervisor::run_in_foreground(&path),
         Verb::Stop(stop) => stop.others(&path)?,
         _ => {}
     }

@@ -158,6 +158,53 @@ fn a_cluster_forms_only_when_every_listed_node_has_the_key_and_the_same_list() {
 
 #[test]
 #[ignore = "needs a lab"]
+fn no_cluster_forms_beside_a_real_pacemaker_but_a_member_starts() {
+    let Some(machines) = Machines::boot("beside Pacemaker") else {
+        return;
+    };
+    let lab = &machines.0;
+    let pretend = |node: &str, place: &str, name: &str| {
+        let program = format!("/run/node/{name}");
+        let start = format!("setsid -f {place} {program} 1h >/dev/null 2>&1 </dev/null");
+        lab.on(node, &format!("cp /bin/sleep {program}; {start}"));
+        let is_running = format!("pgrep -f '^{program} '");
+        eventually(name, || lab.sh(node, &is_running).code == Some(0));
+    };
+    machines.write("alpha", "alpha");
+    pretend("alpha", "", "corosync");
+    machines.fails_to_start("alpha", "corosync (process ");
+    lab.on("alpha", "kill $(pgrep -x corosync)");
+
+    // A container's daemons keep neither a cluster from forming nor an agent from being tried.
+    for name in ["pacemakerd", "pacemaker-execd"] {
+        pretend("alpha", "unshare --pid --fork", name);
+    }
+    let agent = &format!("ocf-runner start {}", lab.share("agent", "#!/bin/sh\n"));
+    lab.on("alpha", agent);
+    machines.form("alpha");
+
+    pretend("beta", "", "pacemaker-execd");
+    lab.sh("beta", agent).ends(107, &["--force"]);
+    lab.on("beta", "systole cluster init --address 192.0.2.2");
+    for start in ["start", "start --foreground"] {
+        let refusal = lab.sh("beta", &format!("systole cluster {start}"));
+        refusal.ends(1, &["pacemaker-execd (process ", "systole migrate"]);
+    }
+    machines.fails_to_start("beta", "Stop the old cluster first");
+
+    lab.on("alpha", "systole cluster stop");
+    pretend("alpha", "", "corosync");
+    lab.on("alpha", "systole cluster start");
+    machines.are_online("alpha");
+
+    pretend("gamma", "", "corosync");
+    let join = lab.on("alpha", "systole cluster token 2>/dev/null");
+    let join = format!("{} --witness --address 192.0.2.3", join.trim());
+    lab.on("gamma", &format!("{join} && systole cluster start"));
+}
+
+#[test]
+#[ignore = "needs a lab"]
 fn what_is_done_to_corosync_and_pacemakerd_is_done_to_the_daemons() {
     let Some(machines) = Machines::boot("stand-ins") else {
         return;

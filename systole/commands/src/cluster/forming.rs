@@ -4,6 +4,7 @@ use super::{
     Failure,
     init::{Init, Place, host_addresses, obstacles},
     join::Join,
+    pacemaker,
 };
 use crate::{migrate, report::Report};
 use cib::Element;
@@ -46,12 +47,13 @@ struct Own {
 /// started, because automation starts the next node only then.
 ///
 /// # Errors
-/// The files are of no use. Waiting would not help.
+/// The files are of no use, or a real Pacemaker runs. Waiting would not help.
 pub(super) fn form(path: &Path) -> Result<(), Failure> {
     let files = Files::here();
     if path.exists() || !files.conf().exists() {
         return Ok(());
     }
+    pacemaker::refuse_while_running()?;
     let (plan, own) = read(&files)?;
     obstacles(path, &place(&own).paths()?, false)?;
     refuse_to_replace_pacemaker(&files)?;
@@ -178,6 +180,7 @@ async fn until_formed(
 
 /// Joins through the first member that allows it. Creates the cluster only if every other node says that it has none.
 async fn round(plan: &Plan, own: &Own, path: &Path, timing: &Timing) -> Result<Round, Failure> {
+    pacemaker::refuse_while_running()?;
     let present = host_addresses()?;
     let mut addresses = own.addresses.iter();
     if let Some(lacking) = addresses.find(|it| !it.is_loopback() && !present.contains(it)) {

@@ -3,6 +3,7 @@
 use super::{
     Failure,
     call::{self, call},
+    pacemaker,
     status::DAEMONS,
 };
 use crate::report::Report;
@@ -62,6 +63,7 @@ impl Start {
     ) -> Result<(), Failure> {
         let (name, was_running) = (&config.node.name, is_running(config)?);
         report.set("node", json!(name));
+        pacemaker::refuse_first_start(config)?;
         if self.dry_run {
             report.set("would_change", json!(!was_running));
             report.line(&match was_running {

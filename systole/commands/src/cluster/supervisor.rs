@@ -3,7 +3,7 @@
 use super::{
     destroyed,
     drain::{self, LeaveError},
-    forming, invited, rejoin,
+    forming, invited, pacemaker, rejoin,
 };
 use crate::report::Report;
 use clap::Parser;
@@ -67,11 +67,22 @@ fn find_cluster(path: &Path) -> Result<(), super::Failure> {
     if was_member && !path.exists() {
         return Err(ConfigError::Missing(path.to_owned()).into());
     }
-    Ok(())
+    refuse_beside_pacemaker(path)
+}
+
+/// A configuration that cannot be read is reported by [`run`].
+fn refuse_beside_pacemaker(path: &Path) -> Result<(), super::Failure> {
+    Config::load(path).map_or(Ok(()), |config| pacemaker::refuse_first_start(&config))
+}
+
+/// Runs the supervisor for `cluster start --foreground`.
+pub(super) fn run_in_foreground(path: &Path) -> Result<(), super::Failure> {
+    refuse_beside_pacemaker(path)?;
+    run(path)
 }
 
 /// Runs the supervisor in this process.
-pub(super) fn run(path: &Path) -> Result<(), super::Failure> {
+fn run(path: &Path) -> Result<(), super::Failure> {
     if let Err(reason) = rejoin::follow_invitation(path) {
         error!("this node could not rejoin: {reason}");
     }

@@ -9,7 +9,7 @@ use client::{
     source::{self, Source},
 };
 use scheduler::view::{Kind, ResourceIndex, View};
-use std::{fs, path::Path};
+use std::path::Path;
 use transport::local::LocalError;
 
 /// Operations that change the state of a resource without the cluster's knowledge.
@@ -116,15 +116,11 @@ fn cluster() -> Result<Option<(Element, String)>, Failure> {
         Err(DaemonError::Config(_) | DaemonError::Local(LocalError::NotRunning { .. })) => {}
         Err(error) => return Err(source::of_daemon(error)),
     }
-    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let mut names = processes.filter_map(|p| fs::read_to_string(p.path().join("comm")).ok());
-    match names.find(|name| EXECUTORS.contains(&name.trim())) {
-        Some(_) => {
-            let document = source::read_file(Path::new(PACEMAKER))?;
-            Ok(Some((document, source::host_name())))
-        }
-        None => Ok(None),
+    if process::named(&EXECUTORS).is_empty() {
+        return Ok(None);
     }
+    let document = source::read_file(Path::new(PACEMAKER))?;
+    Ok(Some((document, source::host_name())))
 }
 
 #[cfg(test)]
