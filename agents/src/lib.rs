@@ -66,3 +66,27 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     });
     u8::try_from(code.number()).unwrap_or(1).into()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_record_of_an_agent_counts_as_secret_for_the_name_of_its_resource() {
+        let endings = [
+            record::PROPERTY,
+            redis::LAST_PRIMARY,
+            postgresql::READABLE,
+            check::FAILED,
+            cib::routes::RECORD,
+            cib::routes::SHORTAGE,
+        ];
+        let names = endings.map(|it| format!("valkey{it}"));
+        for name in names
+            .iter()
+            .chain([&crmd_core::copies::attribute("valkey")])
+        {
+            assert!(!cib::secrets::must_hide(name, "alpha"), "{name}");
+        }
+    }
+}

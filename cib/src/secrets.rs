@@ -13,6 +13,7 @@
 //! ```
 
 mod forms;
+mod records;
 
 use crate::Element;
 use sha2::{Digest, Sha256};
@@ -23,6 +24,9 @@ pub const PREFIX: &str = "lrm://";
 
 /// How the name of a secret's file begins.
 const FILE_PREFIX: &str = "lrm-";
+
+/// What is in the path of every file that the cluster keeps a secret in.
+const FOLDER: &str = "/secrets/";
 
 /// Length of a hash, in hexadecimal digits.
 const DIGITS: usize = 32;
@@ -118,7 +122,8 @@ pub fn is_sensitive(name: &str) -> bool {
 }
 
 /// Returns whether a setting's value is left out of logs, reports and the history: its name [suggests](is_sensitive) a secret,
-/// or the value has one inside, as URLs, connection strings, mount options and command lines do.
+/// or the value has one inside, as URLs, connection strings, mount options and command lines do. The name of a record that
+/// the cluster names after a resource, such as `valkey-copies`, suggests nothing.
 ///
 /// ```
 /// use cib::secrets::must_hide;
@@ -127,7 +132,19 @@ pub fn is_sensitive(name: &str) -> bool {
 /// ```
 #[must_use]
 pub fn must_hide(name: &str, value: &str) -> bool {
-    is_sensitive(name) || forms::has_secret(value)
+    is_sensitive(name) && !records::is_record(name, value) || forms::has_secret(value)
+}
+
+/// Returns whether a parameter may lead to a file with a secret: by the reference of `cibsecret`, or by a path.
+#[must_use]
+pub fn leads_to_file(name: &str, value: &str) -> bool {
+    Secret::of(name, value).is_some() || value.contains(FOLDER)
+}
+
+/// Returns whether a value [must be hidden](must_hide), or [may lead to a file](leads_to_file) with a secret.
+#[must_use]
+pub fn is_guarded(name: &str, value: &str) -> bool {
+    must_hide(name, value) || leads_to_file(name, value)
 }
 
 /// Returns what a program has said, without the values of those of its parameters that [must be hidden](must_hide), without the

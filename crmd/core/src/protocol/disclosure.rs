@@ -8,7 +8,7 @@ use crate::v2::Response;
 use cib::{
     Element,
     remote::HIDDEN,
-    secrets::{Secret, must_hide},
+    secrets::{Secret, is_guarded, leads_to_file, must_hide},
 };
 use scheduler::view::Reach;
 use std::{
@@ -18,12 +18,6 @@ use std::{
 
 /// Names with their values.
 type Values = BTreeSet<(String, String)>;
-
-/// What is in the path of every file that the cluster keeps a secret in.
-const FOLDER: &str = "/secrets/";
-
-/// How the names of node attributes begin that the cluster makes of a resource's name, which may sound like a secret.
-const NAMED_AFTER_RESOURCES: [&str; 4] = ["fail-count-", "last-failure-", "master-", "systole-"];
 
 /// The secrets that each remote node may have.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -169,8 +163,7 @@ pub fn document_for(node: &str, mut document: Element) -> Element {
         hide(attributes, &|name, value| {
             // Agents compare the flags and scores of other nodes, whatever they are called.
             let is_flag = value.len() <= 3 || cib::value::boolean(value).is_some();
-            let is_own = NAMED_AFTER_RESOURCES.iter().any(|it| name.starts_with(it));
-            !is_flag && must_hide(if is_own { "" } else { name }, value)
+            !is_flag && must_hide(name, value)
         });
     }
     let tickets = document
@@ -206,15 +199,6 @@ pub(crate) fn response_for_remote(mut response: Response) -> Response {
 /// Whether a value is a secret, or the reference to one.
 fn is_secret(name: &str, value: &str) -> bool {
     must_hide(name, value) || Secret::of(name, value).is_some()
-}
-
-/// Whether a value is a secret, or may lead to a file with one.
-fn is_guarded(name: &str, value: &str) -> bool {
-    must_hide(name, value) || leads_to_file(name, value)
-}
-
-fn leads_to_file(name: &str, value: &str) -> bool {
-    Secret::of(name, value).is_some() || value.contains(FOLDER)
 }
 
 /// The name and the value of an element. What a rule compares with is no setting, and the rule would not work without it.
@@ -332,6 +316,30 @@ mod tests {
         Disclosure::of(&whole, 0).apply_to_briefing("x", &mut briefing);
         assert!(read.is_completed_by("x", &briefing));
         assert!(!briefing.to_xml().contains("sesame"), "an order brings it");
+    }
+
+    #[test]
+    fn the_records_of_a_service_are_read_whatever_it_is_called() {
+        let pairs = |all: &[(&str, &str)]| {
+            String::from_iter(
+                all.iter()
+                    .map(|it| Element::nvpair("id", it.0, it.1).to_xml()),
+            )
+        };
+        let properties = pairs(&[
+            ("valkey-copies", "primary=a"),
+            ("valkey_REPL_INFO", "alpha"),
+        ]);
+        let attributes = pairs(&[
+            ("#copy-valkey", r#"{"state":"primary"}"#),
+            ("master-valkey", "1000"),
+        ]);
+        let whole = format!(
+            r#"<cib><configuration><crm_config>{properties}</crm_config></configuration><status><node_state uname="a">
+            <transient_attributes>{attributes}</transient_attributes></node_state></status></cib>"#
+        );
+        let read = document_for("x", Element::parse(&whole).unwrap()).to_xml();
+        assert!(!read.contains(HIDDEN), "{read}");
     }
 
     #[test]
