@@ -11,4 +11,5 @@ pub(crate) mod notify;
 pub(crate) mod probes;
 pub(crate) mod recurring;
 pub(crate) mod remote;
+pub(crate) mod secrets;
 pub(crate) mod unfencing;

@@ -6,7 +6,7 @@ use cib::{
 };
 
 use crate::{
-    act::{bundle, recurring::target_rc, remote, unfencing},
+    act::{bundle, recurring::target_rc, remote, secrets, unfencing},
     ledger::{
         actions, fences,
         ordering::{Acts, find_actions, order_action_task, order_actions, order_tasks},
@@ -101,7 +101,7 @@ fn primitive(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
     if !c.options.probes || !wanted(c, rsc, node) {
         return false;
     }
-    if guest_settles_it(c, rsc, node) {
+    if secrets::waits_until_enabled(c, rsc, node) || guest_settles_it(c, rsc, node) {
         return false;
     }
     let act = actions::action(c, rsc, Task::Monitor, 0, Some(node), false);

@@ -1,6 +1,7 @@
 //! Recurring operations: which monitors run where, and which are cancelled.
 
 use crate::{
+    act::secrets,
     ledger::{
         actions,
         ordering::{self, order_action_task, order_actions, order_task_action},
@@ -167,6 +168,9 @@ fn inactive(c: &mut Cluster, rsc: RscIx, node: Option<NodeIx>, op: &OpDef) {
             continue;
         }
         let optional = existing(c, rsc, op, other).is_some();
+        if !optional && secrets::forbid_monitor(c, rsc, other) {
+            continue;
+        }
         let mon = actions::action(c, rsc, Task::Monitor, op.interval_ms, Some(other), optional);
         target_rc(c, mon, "7");
         if c.rscs[rsc].managed {

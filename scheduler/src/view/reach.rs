@@ -11,8 +11,11 @@ use std::{
 use cib::Element;
 
 use crate::{
-    act::probes,
-    ledger::{actions::read_op_meta, params},
+    act::{
+        probes,
+        secrets::{of_operations, waits_until_enabled},
+    },
+    ledger::params,
     model::{Cluster, Kind, NodeIx, RscIx},
     place::assign,
     read::constraints,
@@ -76,13 +79,14 @@ impl Reach {
 }
 
 /// Whether a resource is a primitive that may run or be probed on a remote node.
-fn may_go(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
+fn may_go(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
     let r = &c.rscs[rsc];
     if r.kind != Kind::Primitive || r.is_removed() || r.is_fence_device() || r.is_connection() {
         return false;
     }
     let is_probed = c.options.probes && c.nodes[node].probes && probes::is_permitted(c, rsc, node);
-    is_probed || r.allowed.get(node).is_some() && !is_banned(c, rsc, node)
+    let may_run = r.allowed.get(node).is_some() && !is_banned(c, rsc, node);
+    (is_probed || may_run) && !waits_until_enabled(c, rsc, node)
 }
 
 /// Whether a ban holds for a resource, for what contains it, or for a member of its group that it has to run beside.
@@ -96,16 +100,4 @@ fn is_banned(c: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
         let entry = c.rscs[it].allowed.get(node);
         entry.is_some_and(|entry| entry.score <= -INFINITY)
     })
-}
-
-/// The parameters and options of a resource's operations, and the defaults of those that every resource has.
-fn of_operations(c: &mut Cluster, rsc: RscIx) -> Vec<BTreeMap<String, String>> {
-    let ops = c.rscs[rsc].ops.clone();
-    let configured = ops.iter().enumerate();
-    let configured = configured.map(|(at, op)| (Some(at), op.name.as_str(), op.interval_ms));
-    let usual = ["monitor", "start", "stop"].map(|name| (None, name, 0));
-    let read = configured
-        .chain(usual)
-        .map(|(at, name, interval_ms)| read_op_meta(c, rsc, at, name, interval_ms));
-    read.flat_map(|it| [it.params, it.meta]).collect()
 }

@@ -177,3 +177,63 @@ fn a_ban_that_ends_says_when() {
     let after = Reach::of(&document, before.recheck_at_s.unwrap(), |_, _| true);
     assert!(after.by_node["x"].contains_key("r"));
 }
+
+const DISABLED: &str = r#"<meta_attributes id="meta"><nvpair id="role" name="target-role" value="Stopped"/></meta_attributes>"#;
+const WATCHED: &str =
+    r#"<operations><op id="op" name="monitor" interval="9s" role="Stopped"/></operations>"#;
+
+/// The operations that a decision has x run for the resource r, or for an instance of it.
+fn operations_on_x(document: &Element) -> Vec<String> {
+    let graph = scheduler::schedule(document, NOW_S).graph;
+    let actions = graph.synapses.iter().flat_map(|it| &it.actions);
+    let there = actions.filter(|it| it.node.as_deref() == Some("x") && it.key.starts_with('r'));
+    there
+        .map(|it| it.key.replace(":0", "").replace(":1", ""))
+        .collect()
+}
+
+#[test]
+fn a_disabled_resource_that_has_lost_its_ban_gives_no_password() {
+    let own = set("r", "", "own");
+    let plain = primitive("r", &own);
+    for resources in [
+        primitive("r", &format!("{own}{DISABLED}")),
+        primitive("r", &format!("{own}{DISABLED}{WATCHED}")),
+        format!(r#"<group id="g">{DISABLED}{plain}</group>"#),
+        format!(r#"<clone id="c">{DISABLED}{plain}</clone>"#),
+    ] {
+        assert_eq!(passwords(&document("", &resources, "")), "", "{resources}");
+        let enabled = document("", &resources.replace(DISABLED, ""), "");
+        assert_eq!(passwords(&enabled), "own");
+        let operations = operations_on_x(&enabled).join(" ");
+        assert!(operations.contains("r_monitor_0"), "{operations}");
+    }
+}
+
+#[test]
+fn a_disabled_resource_without_a_secret_is_still_probed() {
+    let document = document("", &primitive("r", DISABLED), "");
+    assert_eq!(operations_on_x(&document), ["r_monitor_0"]);
+}
+
+#[test]
+fn a_disabled_resource_that_is_active_on_a_remote_node_is_stopped_with_its_password() {
+    let history = r#"<lrm id="x"><lrm_resources><lrm_resource id="r" class="ocf" provider="heartbeat" type="Dummy">
+        <lrm_rsc_op id="r_last_0" operation_key="r_start_0" operation="start" call-id="1" rc-code="0" op-status="0" interval="0"
+        transition-key="1:1:0:x" transition-magic="0:0;1:1:0:x"/></lrm_resource></lrm_resources></lrm>"#;
+    let mut document = document("", &primitive("r", &(set("r", "", "own") + DISABLED)), "");
+    let states = document.child_mut("status").unwrap().children_mut();
+    states
+        .last()
+        .unwrap()
+        .push(Element::parse(history).unwrap());
+    assert_eq!(passwords(&document), "own");
+    assert_eq!(operations_on_x(&document), ["r_stop_0"]);
+}
+
+#[test]
+fn the_monitor_of_a_stopped_resource_respects_the_ban() {
+    let resource = primitive("r", &(set("r", "", "own") + WATCHED));
+    let ban = format!(r#"<rsc_location id="ban" rsc="r" node="x" score="-INFINITY" {NEVER}/>"#);
+    assert_eq!(passwords(&document("", &resource, &ban)), "");
+}
