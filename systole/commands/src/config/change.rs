@@ -109,12 +109,13 @@ impl Change {
         let [wanted, actual] = [&merged.configuration, present].map(standing::without);
         let record = Applied::read(present);
         let (result, new_record) = reconcile(&wanted, &actual, &record, origin, reach);
-        merged.configuration = standing::merge(present, &result.configuration).configuration;
         let manner = match origin {
             Origin::File(_) => lasting::Manner::Edited,
             Origin::Past => lasting::Manner::Replaced,
         };
-        standing::keep_lasting(present, &mut merged, manner);
+        let (completed, kept) = standing::with_lasting(&actual, &result.configuration, manner);
+        merged.configuration = standing::merge(present, &completed).configuration;
+        merged.kept.extend(kept);
         Self {
             lines: differences(present, &merged.configuration, |old, new| {
                 describe::changes(old, new, usize::MAX)
@@ -556,8 +557,11 @@ mod tests {
             ("hold-feature-level", "true"),
             ("last-man-standing", "true"),
             ("takeover-without-fencing", "two-node"),
+            ("batch-limit", "5"),
+            ("cluster-name", "shop"),
         ]);
-        for backup in [with(&[]), with(&[("hold-feature-level", "false")])] {
+        let (other, ended) = (("batch-limit", "5"), ("hold-feature-level", "false"));
+        for backup in [with(&[other]), with(&[ended, other])] {
             let old = backup.child("configuration").unwrap();
             let change = Change::to(old, now.clone(), &Origin::Past, Reach::Everything);
             assert_eq!(change.lines(), [""; 0]);

@@ -54,14 +54,19 @@ pub(super) fn merge(present: &Element, wanted: &Element) -> Merged {
     }
 }
 
-/// Keeps the options that outlast their deletion, as the coordinator will. An invalid value of a file stays, for the checks to refuse.
-pub(super) fn keep_lasting(present: &Element, merged: &mut Merged, manner: Manner) {
-    let mut configuration = merged.configuration.clone();
-    let kept = lasting::keep(present, &mut configuration, manner);
-    if manner == Manner::Replaced || kept.iter().all(|it| it.invalid.is_none()) {
-        merged.configuration = configuration;
+/// Returns the wanted configuration with the options that outlast their deletion, as the coordinator will keep them, and says which
+/// those are. An invalid value of a file stays, for the checks to refuse.
+pub(super) fn with_lasting(
+    present: &Element,
+    wanted: &Element,
+    manner: Manner,
+) -> (Element, Vec<String>) {
+    let mut completed = wanted.clone();
+    let kept = lasting::keep(present, &mut completed, manner);
+    if manner != Manner::Replaced && kept.iter().any(|it| it.invalid.is_some()) {
+        completed = wanted.clone();
     }
-    merged.kept.extend(kept.iter().map(ToString::to_string));
+    (completed, kept.iter().map(ToString::to_string).collect())
 }
 
 /// The configuration without its standing settings.
