@@ -778,7 +778,7 @@ impl Answer {
         notes.extend(live.and_then(network::late));
         notes.extend(live.and_then(network::near_misses));
         if !fencing.waived {
-            let runs_twice = live.and_then(|live| lost_voters::runs_twice(view, live));
+            let runs_twice = live.and_then(|live| lost_voters::runs_twice(cib, view, live));
             notes.extend(runs_twice.or_else(|| problems::ignores_quorum(cib, view)));
         }
         notes.extend(live.and_then(|live| lost_voters::waits_unasked(cib, live, now_s)));

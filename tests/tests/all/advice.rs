@@ -115,6 +115,24 @@ fn the_advised_commands_remove_their_problems() {
         follow(&cluster, words, "alpha", beginning);
     }
 
+    // The daemons name a blocked instance with its number.
+    let clone = WEB
+        .replace("web", "copy")
+        .replace(r#"interval="1s""#, r#"interval="1s" on-fail="block""#);
+    cluster.add(&format!(r#"<clone id="copies">{clone}</clone>"#));
+    cluster.rest();
+    cluster.on("gamma", &format!("kill -9 {}", PID.replace("web", "copy")));
+    eventually("the copy has failed", || {
+        advice(&cluster, "monitor failed on gamma").is_some()
+    });
+    cluster.run("systole service cleanup copy:0 --dry-run");
+    follow(&cluster, "monitor failed on gamma", "alpha", cleanup);
+
+    cluster.run("crm_resource --wait && crm_attribute -n shutdown-lock -v true");
+    cluster.on("beta", "systole cluster stop");
+    follow(&cluster, "(shutdown-lock)", "beta", "systole cluster start");
+    cluster.run("crm_resource --wait && crm_attribute -n shutdown-lock -D");
+
     cluster.on("gamma", "systole cluster stop");
     follow(
         &cluster,

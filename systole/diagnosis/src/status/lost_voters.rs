@@ -3,7 +3,9 @@
 use super::{Problem, problem};
 use cib::{
     Element,
-    options::cluster::{HOLD_FEATURE_LEVEL, LAST_MAN_STANDING, LOST_VOTER_POLICY},
+    options::cluster::{
+        HOLD_FEATURE_LEVEL, LAST_MAN_STANDING, LOST_VOTER_POLICY, NO_QUORUM_POLICY,
+    },
 };
 use client::source::Source;
 use crmd_core::{electorate::Rules, view::NodeView};
@@ -56,11 +58,11 @@ pub(super) fn every_side_serves(view: &View, live: &NodeView) -> bool {
 }
 
 /// The warning that services run twice in a partition.
-pub(super) fn runs_twice(view: &View, live: &NodeView) -> Option<Problem> {
+pub(super) fn runs_twice(cib: &Element, view: &View, live: &NodeView) -> Option<Problem> {
     every_side_serves(view, live).then(|| {
         problem(
             "If the network between the nodes fails, each side starts every resource, so they run twice (fencing is disabled, and no-quorum-policy=ignore).",
-            "configure and enable fencing; or, to wait for a person instead: crm_attribute -n no-quorum-policy -D",
+            format!("configure and enable fencing; or, to wait for a person instead: {}", super::undoing::option(cib, &NO_QUORUM_POLICY)),
         )
     })
 }
@@ -81,6 +83,19 @@ pub(super) fn waits_unasked(cib: &Element, live: &NodeView, now_s: i64) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn advice_that_needs_a_higher_level_names_the_hold() {
+        let names_hold = |value: &str| {
+            let xml = format!(
+                r#"<cib><configuration><crm_config><cluster_property_set id="s"><nvpair id="h" name="hold-feature-level" value="{value}"/>
+                </cluster_property_set></crm_config></configuration></cib>"#
+            );
+            once_level_rises(&Options::of(&Element::parse(&xml).unwrap(), 0))
+                .contains("hold-feature-level")
+        };
+        assert_eq!(["true", "false"].map(names_hold), [true, false]);
+    }
 
     #[test]
     fn only_a_cluster_that_was_not_asked_is_told_of_the_plain_majority() {
