@@ -290,7 +290,9 @@ impl World<'_> {
                 }
                 shot.fired = true;
                 self.shots.insert(id, shot);
-                let verify_ms = self.rng.range(10, 400);
+                // A slow answer leaves time to switch off the machine that has yet to send the "on".
+                let longest_ms = if self.universe.stops_fail { 3_000 } else { 400 };
+                let verify_ms = self.rng.range(10, longest_ms);
                 self.after(verify_ms, Event::FenceVerified(id));
             }
         }
