@@ -201,6 +201,11 @@ impl World<'_> {
         self.steps.extend(self.configure());
         self.steps.extend(awake.into_iter().map(Step::Ask));
         self.steps.push_back(Step::Ask(refresh(None)));
+        // That ends the standby of the nodes that were fenced again and again (fencing-failures.md).
+        if self.universe.stops_fail {
+            let forget = Request::forget_fencing(None);
+            self.steps.push_back(Step::Ask(forget));
+        }
     }
 }
 

@@ -270,6 +270,7 @@ impl World<'_> {
         } = running;
         let heard = self.hosts[node].epoch() == Some(epoch);
         self.tell_call(node, &action, Some(heard && rc == 0));
+        self.failed_starts += u64::from(action.operation == "start" && rc != 0);
         let observed = (heard && self.is_in_memory(&action.resource)).then(|| action.clone());
         if self.is_alone(&action.resource) {
             let place = self.hosts[node].place();

@@ -78,12 +78,16 @@ impl World<'_> {
         if order.action != "on" {
             self.tell(ActualEvent::FencingOrdered(order.target.clone()));
             let by_cluster = !order.is_requested();
-            if by_cluster && self.ended_lives.contains_key(&life) {
+            let (is_for_group, log) = (order.intent.contains("-absent-"), self.hosts[by].log());
+            // Members that go on without the voters cannot know of a pause that only those have committed (safety.md, 33).
+            let is_unaware = is_for_group && log.state().pauses.current.is_empty();
+            // If the quorum has ended with a voter, the log cannot take the result. The voter may have booted and voted since, so
+            // the same rule demands a shot that is newer than the group.
+            let is_demanded =
+                is_for_group && (log.state().intents.values()).any(|it| it.target == order.target);
+            if by_cluster && !is_demanded && self.ended_lives.contains_key(&life) {
                 self.tell(ActualEvent::FencedAgain(order.target.clone()));
             }
-            // Members that go on without the voters cannot know of a pause that only those have committed (safety.md, 33).
-            let is_unaware = order.intent.contains("-absent-")
-                && self.hosts[by].log().state().pauses.current.is_empty();
             if by_cluster && !is_unaware && self.is_paused(&order.target) {
                 self.tell(ActualEvent::FencedInPause(order.target.clone()));
             }

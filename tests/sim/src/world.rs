@@ -318,6 +318,8 @@ pub(crate) struct World<'a> {
     pub(crate) broken_agent: Option<BrokenAgent>,
     /// The resource whose probe and stop fail on every node until the repairs.
     pub(crate) unstoppable: Option<String>,
+    /// Number of starts that have failed.
+    pub(crate) failed_starts: u64,
     pub(crate) schedule: Schedule<'a>,
     pub(crate) trace: Trace,
     pub(crate) statistics: Statistics,
@@ -370,6 +372,7 @@ impl<'a> World<'a> {
             clock_was_set: false,
             broken_agent: None,
             unstoppable: None,
+            failed_starts: 0,
             schedule,
             trace,
             statistics: Statistics::default(),

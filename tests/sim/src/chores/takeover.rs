@@ -3,8 +3,9 @@
 use super::Chore;
 use crate::{
     actual_events::ActualEvent,
+    admin::Step,
     checkers::{CONVERGENCE_BOUND_MS, Violation},
-    days::option,
+    days::{option, refresh},
     host::{Power, Standing},
     world::World,
 };
@@ -74,6 +75,7 @@ impl World<'_> {
         let others = Vec::from_iter(members.into_iter().filter(|n| *n != survivor));
         self.tell(ActualEvent::Disturbed);
         self.healed = false;
+        let failed_starts = self.failed_starts;
         others.iter().for_each(|node| self.unplug(*node));
         if self.do_chore(Chore::Takeover, survivor) {
             self.until(CONVERGENCE_BOUND_MS, |world| world.is_quorate(survivor));
@@ -83,6 +85,10 @@ impl World<'_> {
         self.complete_chores();
         self.healed = true;
         self.tell(ActualEvent::Healed);
+        // A failed start stands until a person clears it, as after the other faults.
+        if self.failed_starts > failed_starts {
+            self.steps.push_back(Step::Ask(refresh(None)));
+        }
         self.until_rest();
         Some(())
     }
