@@ -83,8 +83,11 @@ impl World<'_> {
             let is_unaware = is_for_group && log.state().pauses.current.is_empty();
             // If the quorum has ended with a voter, the log cannot take the result. The voter may have booted and voted since, so
             // the same rule demands a shot that is newer than the group.
-            let is_demanded =
-                is_for_group && (log.state().intents.values()).any(|it| it.target == order.target);
+            let daemon = self.hosts[by].daemon.as_ref().filter(|_| is_for_group);
+            let is_demanded = daemon.is_some_and(|daemon| {
+                let mut open = daemon.core.replicated().intents.values();
+                open.any(|it| it.target == order.target)
+            });
             if by_cluster && !is_demanded && self.ended_lives.contains_key(&life) {
                 self.tell(ActualEvent::FencedAgain(order.target.clone()));
             }
