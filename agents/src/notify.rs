@@ -3,6 +3,7 @@
 //! It is cloned. Its watcher follows the service and its trackers on this node, so no operation of the service waits for a script. It
 //! never fails: its monitor calls itself degraded while a script has failed or hangs.
 
+mod readiness;
 mod scripts;
 mod states;
 
@@ -15,10 +16,14 @@ use crate::{
 };
 use client::{source::Source, time};
 use ocf_runner::OcfCode;
+use readiness::Readiness;
 use scripts::{Running, Troubles};
 use serde::{Deserialize, Serialize};
 use states::{Sight, State};
-use std::{fs, thread, time::Duration};
+use std::{
+    fs, thread,
+    time::{Duration, Instant},
+};
 
 /// The agent's name in a configuration.
 pub const AGENT: &str = "ocf:systole:notify";
@@ -35,6 +40,8 @@ pub const PRIORITY: &str = "priority";
 pub const TRACKERS: &str = "trackers";
 /// The parameter with the longest time for which the scripts of one state hold up those of the next, and the least time as a backup.
 pub const SCRIPT_WAIT: &str = "script_wait";
+/// The parameter with the node attribute that is 1 while this node would run its scripts for MASTER without a wait.
+pub const READY_ATTRIBUTE: &str = "ready_attribute";
 /// The parameters with the scripts. They have the names of keepalived's keywords.
 pub const SCRIPTS: [&str; 5] = [
     "notify_master",
@@ -137,6 +144,9 @@ fn stop(call: &Call) -> Result<(), Failure> {
     if restarts == Ok(true) {
         return Ok(());
     }
+    if let Err(why) = publish(call, false) {
+        eprintln!("cannot withdraw this node's readiness: {why}");
+    }
     let mut troubles = Troubles::new();
     if let Ok(notify) = Notify::of(call) {
         Running::default().announce(
@@ -155,6 +165,13 @@ fn stop(call: &Call) -> Result<(), Failure> {
         let _ = fs::remove_file(scratch::file::<Memory>(call, ending));
     }
     Ok(())
+}
+
+/// Tells the cluster whether this node is ready to be the master.
+fn publish(call: &Call, is_ready: bool) -> Result<(), String> {
+    call.parameter(READY_ATTRIBUTE).map_or(Ok(()), |name| {
+        Cluster::connect(call)?.set(name, is_ready.then_some("1"))
+    })
 }
 
 impl<'c> Notify<'c> {
@@ -208,16 +225,29 @@ impl<'c> Notify<'c> {
         let Some(mut duty) = watcher(self.call).begin() else {
             return;
         };
-        let mut running = Running::default();
+        let (mut running, mut readiness) = (Running::default(), Readiness::default());
         while duty.goes_on(PAUSE) {
             if let Ok(mut source) = Source::from_environment() {
                 let me = source.agents_node();
                 // If the daemon is lost, it is being restarted, and the resources stay as they are.
                 let _ = source.live().map(|daemon| {
                     daemon.follow(PAUSE, |document| {
-                        let sight = document.and_then(|it| {
-                            Sight::of(&it, self.service, &me, &self.trackers, time::now_s())
+                        let sight = document.as_ref().and_then(|it| {
+                            Sight::of(it, self.service, &me, &self.trackers, time::now_s())
                         });
+                        if let Some((document, name)) =
+                            document.zip(self.call.parameter(READY_ATTRIBUTE))
+                        {
+                            readiness.see(
+                                sight,
+                                states::is_set(&document, &me, name),
+                                Instant::now(),
+                            );
+                        }
+                        if let Some(is_ready) = readiness.change(self.script_wait, Instant::now()) {
+                            // If this fails, the next round tries again.
+                            let _ = publish(self.call, is_ready);
+                        }
                         self.step(sight, &mut running);
                         duty.goes_on(PAUSE)
                     })

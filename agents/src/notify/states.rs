@@ -19,6 +19,8 @@ pub(super) enum State {
 pub(super) struct Sight {
     /// Whether it runs here; `None`: only a part does, or it is being started, stopped or probed.
     serves: Option<bool>,
+    /// Whether any part runs here, or is being started or stopped here.
+    pub(super) has_part: bool,
     /// Whether a tracker bars this node; `None`: one has no result.
     is_barred: Option<bool>,
     /// The node is giving up all its resources, so the stop of this one comes next.
@@ -45,6 +47,7 @@ impl Sight {
         }
         let own = nodes::find(document, me)?;
         let running = parts.iter().filter(|it| it.running_on.contains(&here));
+        let has_part = running.clone().next().is_some();
         let serves = match (
             running.clone().count(),
             running.filter(|it| !it.failed).count(),
@@ -64,6 +67,7 @@ impl Sight {
         let counts = |(name, weight): &&(String, i64)| passes(name) == Some(*weight > 0);
         Some(Self {
             serves,
+            has_part,
             is_barred: match barring().any(|it| it == Some(false)) {
                 true => Some(true),
                 false => barring().all(|it| it.is_some()).then_some(false),
@@ -71,6 +75,17 @@ impl Sight {
             is_leaving: node.shutdown || node.standby,
             bonus: trackers.iter().filter(counts).map(|it| it.1).sum(),
         })
+    }
+
+    #[cfg(test)]
+    pub(super) fn in_state(state: State) -> Self {
+        Self {
+            serves: Some(state == State::Master),
+            has_part: state == State::Master,
+            is_barred: Some(state == State::Fault),
+            is_leaving: false,
+            bonus: 0,
+        }
     }
 
     /// The states to announce, in order. As under keepalived, only a backup becomes a master.
@@ -90,6 +105,12 @@ impl Sight {
             _ => vec![now],
         }
     }
+}
+
+/// Whether a node has a transient attribute.
+pub(super) fn is_set(document: &Element, node: &str, attribute: &str) -> bool {
+    let all = nodes::find(document, node).map(|it| nodes::transient_attributes(document, &it));
+    all.is_some_and(|all| all.iter().any(|it| it.0 == attribute))
 }
 
 /// Whether the state of a primitive on a node is known: no clean-up has erased its history, and no start or stop is under way.
@@ -131,6 +152,7 @@ mod tests {
         ] {
             let sight = Sight {
                 serves,
+                has_part: serves != no,
                 is_barred,
                 is_leaving,
                 bonus: 0,

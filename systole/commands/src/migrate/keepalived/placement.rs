@@ -15,6 +15,8 @@ use std::collections::BTreeMap;
 const POINT: i64 = 100;
 /// A stickiness that outweighs every priority with its weights, but not a request to move.
 const UNMOVED: i64 = 200_000;
+/// The score of a node whose scripts are ready. It outweighs the priorities, and the node that has the service always gets it.
+const READY: i64 = 100_000;
 
 /// When a service leaves a node that is fit for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,6 +136,22 @@ fn tracking(id: &str, attribute: &str, weight: i64, only: Option<&[&str]>) -> El
     let names = (1..).zip(nodes);
     let names = names.map(|(n, node)| expression(&format!("{id}-node-{n}"), "#uname", "eq", node));
     rule.with_child(names.fold(any, Element::with_child))
+}
+
+/// Whether a node that returns could take the service from a healthy one, and must therefore wait until its scripts are ready.
+pub(super) fn waits_for_scripts(service: &Service<'_>) -> bool {
+    !service.runs_everywhere && Preemption::of(service) != Preemption::Never
+}
+
+/// The constraint by which a service prefers the nodes on which all these attributes are 1, if there are any.
+pub(super) fn preferring_ready(id: &str, attributes: &[String]) -> Option<Element> {
+    let own = format!("{id}-where-ready");
+    let (rule_id, score) = (format!("{own}-rule"), READY.to_string());
+    let rule = element("rule", &[("id", &rule_id), ("score", &score)]);
+    let all = (1..).zip(attributes);
+    let all = all.map(|(n, name)| expression(&format!("{own}-{n}"), name, "eq", "1"));
+    let constraint = element("rsc_location", &[("id", &own), ("rsc", id)]);
+    (!attributes.is_empty()).then(|| constraint.with_child(all.fold(rule, Element::with_child)))
 }
 
 pub(super) fn expression(id: &str, attribute: &str, operation: &str, value: &str) -> Element {

@@ -191,32 +191,50 @@ impl Builder<'_> {
 
     /// Adds a service for each instance and sync group with scripts. Those of the nodes are matched by their order.
     fn notifiers(&mut self, of: &str, service: &Service<'_>, names: &BTreeMap<&Tracker, String>) {
+        let waits = placement::waits_for_scripts(service);
+        let mut attributes = Vec::new();
         for number in 0.. {
-            let own = Vec::from_iter(service.sides.iter().filter_map(|side| {
-                Some((
-                    side.node,
-                    notifying(of, side, side.notified.get(number)?, names),
-                ))
-            }));
-            let Some((_, usual)) = own.first() else {
-                return;
-            };
-            let id = self.unused_id(&format!("{of}-notify"));
-            let nodes = own.iter().map(|it| it.0).collect();
-            let primitive = self.watcher(&id, "scripts", notify::AGENT, usual.clone(), &nodes);
-            self.vary(&primitive, &own);
-            self.start_before(&id, of);
-            let subjects = service
+            let mut subjects = service
                 .sides
                 .iter()
                 .filter_map(|it| it.notified.get(number));
-            for Notified { name, scripts, .. } in subjects {
+            let Some(any) = subjects.next() else {
+                break;
+            };
+            let mut own = Vec::from_iter(service.sides.iter().filter_map(|side| {
+                let parameters = match side.notified.get(number) {
+                    Some(subject) => notifying(of, side, subject, names),
+                    // A node without scripts must become ready too, or the service would avoid it.
+                    None if waits => without_scripts(notifying(of, side, any, names)),
+                    None => return None,
+                };
+                Some((side.node, parameters))
+            }));
+            let id = self.unused_id(&format!("{of}-notify"));
+            if waits {
+                let attribute = format!("{id}-ready");
+                for (_, parameters) in &mut own {
+                    parameters.push((notify::READY_ATTRIBUTE, attribute.clone()));
+                }
+                attributes.push(attribute);
+            }
+            let usual = own.first().map(|it| it.1.clone()).unwrap_or_default();
+            let nodes = own.iter().map(|it| it.0).collect();
+            let primitive = self.watcher(&id, "scripts", notify::AGENT, usual, &nodes);
+            self.vary(&primitive, &own);
+            self.start_before(&id, of);
+            for Notified { name, scripts, .. } in [any].into_iter().chain(subjects) {
                 let text = format!("the service {id} runs this on each node, as keepalived did");
                 for (keyword, _) in &scripts.0 {
                     self.report
                         .about_once(&format!("{keyword} of {name}"), (Fate::Taken, &text));
                 }
             }
+        }
+        if let Some(constraint) = placement::preferring_ready(of, &attributes) {
+            self.configuration
+                .child_or_insert("constraints")
+                .push(constraint);
         }
     }
 
@@ -326,6 +344,12 @@ fn notifying(
     ];
     parameters.extend(subject.scripts.parameters());
     parameters.retain(|(_, value)| !value.is_empty());
+    parameters
+}
+
+fn without_scripts(mut parameters: Parameters) -> Parameters {
+    let is_of = |script, name| script == name || notify::user_of(script) == Some(name);
+    parameters.retain(|(name, _)| !notify::SCRIPTS.iter().any(|it| is_of(*it, *name)));
     parameters
 }
 

@@ -77,7 +77,9 @@ impl Done {
                 } else {
                     ["0", "1"]
                 };
+                let is_ready = !state.contains(&format!("{name}:joining"));
                 let pairs = [
+                    ("web-notify-ready", if is_ready { "1" } else { "0" }),
                     ("up-passes", up),
                     ("not-up-passes", not_up),
                     ("not-again-passes", not_up),
@@ -320,13 +322,27 @@ fn notify_scripts_keep_their_users_and_what_each_node_has() {
             .map(|(name, value)| format!("{name}={value}"));
         Vec::from_iter(pairs).join("; ")
     };
-    let expected = "name=web; notify=/bin/all; notify_master=/bin/tell up; notify_master_user=www:web; priority=110; script_wait=4s; \
-                    service=web; trackers=link-eth0-passes:0 up-passes:-20";
+    let expected = "name=web; notify=/bin/all; notify_master=/bin/tell up; notify_master_user=www:web; priority=110; \
+                    ready_attribute=web-notify-ready; script_wait=4s; service=web; trackers=link-eth0-passes:0 up-passes:-20";
     assert_eq!(on("oak"), expected);
     assert_eq!(
         on("elm"),
         expected.replace("priority=110", "notify_stop=/bin/bye; priority=100")
     );
+}
+
+#[test]
+fn a_node_that_returns_takes_the_addresses_only_when_its_scripts_are_ready() {
+    let file = |own: &str| SCRIPT.to_owned() + &instance(&format!("track_script {{ up }}\n{own}"));
+    for other in ["notify /bin/all", "notify /bin/all\nnopreempt", ""] {
+        let done = pair(&file("priority 110\nnotify /bin/all"), &file(other));
+        let states = ["elm", "elm oak:joining", "elm oak", "elm", "oak:joining"];
+        assert_eq!(
+            done.passes(&[]).moves(&states),
+            "elm elm oak elm oak",
+            "{other}"
+        );
+    }
 }
 
 #[test]
