@@ -3,7 +3,10 @@
 //! The agent `vip` calls it, and goes on whatever the result is. A client accepts a reset only with the right sequence number. So where no
 //! socket knows that number, the client is *tickled*: it gets an ACK with a wrong one, and answers with the right one (RFC 9293, 3.10.7.4).
 //! Whoever receives that answer without having the connection resets it.
+//!
+//! The verbs `correct-udp` and `leave-udp` take no interface. They switch the correction of the source of UDP answers on and off.
 
+mod farewell;
 mod segment;
 mod wire;
 
@@ -11,28 +14,30 @@ use crate::{
     call::Call,
     programs::{self, in_seconds},
 };
-use connections::{Connection, List, Socket, Store};
+use connections::{Connection, List, Snapshot, Socket, Store, UdpAnswers};
 use crmd_core::entry::Ports;
+use farewell::Farewell;
 use segment::Segment;
 use std::{
+    collections::BTreeSet,
     env, fs, io,
     net::IpAddr,
     os::unix::process::CommandExt as _,
     path::Path,
     process::{Command, Stdio},
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 use wire::{Sender, Tap};
 
 /// The parameter with which the former node refuses new connections until the address is up elsewhere.
 const REFUSES: &str = "refuse_during_move";
+/// The cluster's hint for a stop: the address with which this resource is expected to start again on this node.
+const RETURNING: &str = "returning_address";
 /// Clients of NFS wait for a server that is silent, and a reset could have them refused.
 const NFS_PORT: u16 = 2049;
 /// The pauses before the rounds of tickles. Linux answers one in 500 ms, and the first may come before the announcement.
 const PAUSES_MS: [u64; 4] = [0, 600, 600, 2_000];
-/// How long the former node answers for the address.
-const FAREWELL: Duration = Duration::from_secs(5);
 
 /// An address on an interface.
 struct Place<'p> {
@@ -42,19 +47,23 @@ struct Place<'p> {
 }
 
 pub(crate) fn run(words: &[&str], call: &Call) -> Result<(), String> {
-    let [verb, address, interface, rest @ ..] = words else {
-        return Err("expected a verb, an address and an interface".to_owned());
+    let [verb, address, rest @ ..] = words else {
+        return Err("expected a verb and an address".to_owned());
     };
-    let address = address.parse::<IpAddr>();
-    let place = Place {
+    let address = address
+        .parse::<IpAddr>()
+        .map_err(|error| error.to_string())?;
+    let on = |interface| Place {
         call,
-        address: address.map_err(|error| error.to_string())?,
+        address,
         interface,
     };
     let done = match (*verb, rest) {
-        ("arrive", []) => place.arrive(),
-        ("leave", [prefix, note]) => place.leave(prefix, note),
-        ("see-off", [note]) => place.see_off(Path::new(note)),
+        ("arrive", [interface]) => on(interface).arrive(),
+        ("leave", [interface, prefix, note]) => on(interface).leave(prefix, note),
+        ("see-off", [interface, note]) => Farewell::run(&on(interface), Path::new(note)),
+        ("correct-udp", []) => UdpAnswers::of(address).correct(),
+        ("leave-udp", []) => UdpAnswers::of(address).leave_alone(),
         _ => return Err(format!("there is no verb '{verb}' with these arguments")),
     };
     done.map_err(|error| error.to_string())
@@ -66,25 +75,42 @@ impl Place<'_> {
         let lists = self.store().take(self.address);
         let mut all = Vec::from_iter(lists.iter().flat_map(List::all).copied());
         all.retain(|it| ![it.port, it.client_port].contains(&NFS_PORT));
-        match all.is_empty() {
-            true => Ok(()),
-            false => self.tickle(&all, || crate::interfaces::has(self.address)),
+        if all.is_empty() {
+            return Ok(());
         }
+        // In IPv6, a client on this very node would send its answer to the former node.
+        let listed = BTreeSet::from_iter(all.iter().copied());
+        let ended = self.snapshot().and_then(|it| it.end_stale_clients(&listed));
+        self.tickle(&all, || crate::interfaces::has(self.address))
+            .and(ended)
     }
 
-    /// Resets the connections, and removes the address. Clients that connect again in between are left to [`Self::see_off`], which
-    /// goes on in the background for as long as the file `note` exists.
+    /// Resets the connections, unless the address is expected back, and removes the address. The connections that remain are left to
+    /// a [`Farewell`], which goes on in the background for as long as the file `note` exists.
     fn leave(&self, prefix: &str, note: &str) -> io::Result<()> {
-        let tap = Tap::open(self.address, self.interface);
-        let ended = self.sockets().and_then(|all| Socket::destroy(&all));
+        let (tap, returns) = (Tap::open(self.address, self.interface), self.returns());
+        let ended = match returns {
+            true => Ok(()),
+            false => {
+                Socket::of(&[self.address], &self.spared()).and_then(|it| Socket::destroy(&it))
+            }
+        };
         let mut remove = Command::new("ip");
         remove.args(["address", "delete", prefix, "dev", self.interface]);
         programs::output(&mut remove, in_seconds(5))
             .map_err(|mishap| io::Error::other(String::from(mishap)))?;
-        let late = self.sockets().unwrap_or_default();
-        let ended = ended.and_then(|()| Socket::destroy(&late));
+        let snapshot = self.snapshot().unwrap_or_default();
+        let late = BTreeSet::from_iter(snapshot.all().into_iter().map(|it| it.1));
+        let ended = match returns {
+            true => {
+                // From now on, a list means that another node has the address.
+                drop(self.store().take(self.address));
+                ended
+            }
+            false => snapshot.end(&late).and(ended),
+        };
         if !late.is_empty() || self.refuses() {
-            let list = List::from_iter(late.iter().map(Socket::connection));
+            let list = List::from_iter(late);
             fs::create_dir_all(&self.call.scratch_dir)?;
             fs::write(note, list.to_string())?;
             let mut command = Command::new(env::current_exe()?);
@@ -96,32 +122,6 @@ impl Place<'_> {
             quiet.spawn()?;
         }
         ended
-    }
-
-    /// Answers for the address that this node no longer has. Such packets come only until the next node has announced it.
-    fn see_off(&self, note: &Path) -> io::Result<()> {
-        let (tap, own) = (Tap::from_input()?, fs::File::open(note)?);
-        let late = List::read(&io::read_to_string(&own)?);
-        // A start on this node removes the note before it adds the address. The next stop writes another.
-        let is_noted = || rustix::fs::fstat(&own).is_ok_and(|it| it.st_nlink > 0);
-        let (until, refuses) = (Instant::now() + FAREWELL, self.refuses());
-        let (spared, sender) = (self.spared(), Sender::open(self.address, self.interface)?);
-        let is_meant = |it: &Segment| {
-            let Connection { port, .. } = it.connection;
-            late.all().contains(&it.connection) || refuses && it.opens() && !spared.contains(&port)
-        };
-        thread::scope(|scope| {
-            let all = Vec::from_iter(late.all().iter().copied());
-            let tickler = thread::Builder::new();
-            tickler.spawn_scoped(scope, move || self.tickle(&all, is_noted))?;
-            while let Some(packet) = tap.next(until).filter(|_| is_noted()) {
-                let segment = Segment::read(&packet, self.address).filter(is_meant);
-                if let Some(reset) = segment.and_then(Segment::reset) {
-                    sender.send(&reset);
-                }
-            }
-            Ok(())
-        })
     }
 
     /// Tickles in several rounds, as long as that `is_due`.
@@ -153,8 +153,12 @@ impl Place<'_> {
         is_wanted == Some(true) && fs::read_to_string(setting).is_ok_and(|it| it.trim() == "0")
     }
 
-    fn sockets(&self) -> io::Result<Vec<Socket>> {
-        Socket::of(&[self.address], &self.spared())
+    fn returns(&self) -> bool {
+        self.call.meta(RETURNING).and_then(|it| it.parse().ok()) == Some(self.address)
+    }
+
+    fn snapshot(&self) -> io::Result<Snapshot> {
+        Snapshot::of(&[self.address], &self.spared())
     }
 
     /// The usual ports of the cluster count even if the daemon has not named any.

@@ -4,7 +4,7 @@
 
 use crate::{links::Links, local_server::Client, peer_host::Host};
 use cib::agents::{Agent, Capability};
-use connections::{Connection, List, Socket, Store};
+use connections::{Connection, List, Snapshot, Store};
 use crmd_core::{
     command::AgentAction,
     ids::NodeName,
@@ -84,9 +84,8 @@ impl ListSender {
                 let addresses = Vec::from_iter(held.borrow().values().copied());
                 let ports = spared.clone();
                 let look = spawn_blocking(move || {
-                    let sockets = Socket::of(&addresses, &ports).unwrap_or_default();
-                    let open = sockets.iter().map(|it| (it.address(), it.connection()));
-                    (seen.lasting(&addresses, open.collect()), seen)
+                    let open = Snapshot::of(&addresses, &ports).unwrap_or_default();
+                    (seen.lasting(&addresses, open.all()), seen)
                 });
                 let new;
                 (new, seen) = look.await.unwrap_or_default();

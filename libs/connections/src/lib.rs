@@ -1,13 +1,19 @@
-//! The TCP connections to an address that moves between nodes.
+//! The TCP connections to an address that moves between nodes, and the source of the answers that it gives by UDP.
 //!
-//! The daemon of the address's node lists them, and the other daemons keep that list in a [`Store`]. When the address arrives on
+//! The daemon of the address's node lists the connections, and the other daemons keep that list in a [`Store`]. When the address arrives on
 //! one of those nodes, its agent tells the clients that their connections have ended. A wrong list must never cost more than packets.
 
+mod forwarded;
+mod netlink;
+mod snapshot;
 mod sockets;
 mod store;
+mod udp;
 
+pub use snapshot::Snapshot;
 pub use sockets::{Socket, check_kernel};
 pub use store::Store;
+pub use udp::UdpAnswers;
 
 use std::{
     collections::BTreeSet,

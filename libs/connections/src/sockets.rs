@@ -1,25 +1,22 @@
 //! Lists and destroys the TCP sockets of this network namespace through sock_diag(7).
 
-use crate::Connection;
-use netlink_packet_core::{
-    DefaultMessage, Emitable as _, NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NetlinkHeader,
-    NetlinkMessage, NetlinkPayload,
+use crate::{
+    Connection,
+    netlink::{IPV4, IPV6, Kernel, Request},
 };
+use netlink_packet_core::{NLM_F_ACK, NLM_F_DUMP};
 use rustix::{
     io::Errno,
-    net::{self, AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink},
+    net::{self, AddressFamily, SocketFlags, SocketType, netlink::SOCK_DIAG},
 };
-use std::{io, net::IpAddr, os::fd::OwnedFd};
+use std::{io, net::IpAddr};
 
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const SOCK_DESTROY: u16 = 21;
-const IPV4: u8 = AddressFamily::INET.as_raw() as u8;
-const IPV6: u8 = AddressFamily::INET6.as_raw() as u8;
 const TCP: u8 = 6;
 /// The states in which the other end may not know of an end: ESTABLISHED, SYN_RECV, FIN_WAIT1 and CLOSE_WAIT.
 const OPEN: u32 = 1 << 1 | 1 << 3 | 1 << 4 | 1 << 8;
-/// The kernel sends no more than this at once.
-const ANSWER_BYTES: usize = 32 << 10;
+const FIN_WAIT1: u8 = 4;
 
 /// `struct inet_diag_sockid`: both ports, both addresses, the interface and a cookie. Without the cookie, a request for a connection
 /// that has just ended would hit the socket that listens on its port.
@@ -29,6 +26,7 @@ type Id = [u8; 48];
 #[derive(Clone, Copy, Debug)]
 pub struct Socket {
     family: u8,
+    state: u8,
     id: Id,
 }
 
@@ -38,16 +36,21 @@ impl Socket {
     /// # Errors
     /// The kernel cannot list sockets.
     pub fn of(addresses: &[IpAddr], spared: &[u16]) -> io::Result<Vec<Self>> {
-        let (mut kernel, mut found) = (Kernel::open()?, Vec::new());
+        let mut all = Self::at_either_end(addresses, spared)?;
+        all.retain(|it| addresses.contains(&it.address()));
+        Ok(all)
+    }
+
+    /// The same, and the sockets that are connected to one of these addresses.
+    pub(crate) fn at_either_end(addresses: &[IpAddr], spared: &[u16]) -> io::Result<Vec<Self>> {
+        let (mut kernel, mut found) = (Kernel::open(SOCK_DIAG)?, Vec::new());
         // A socket for IPv6 can have a connection of IPv4 too.
         for family in [IPV4, IPV6] {
-            let any = Self::any(family);
-            let listed = kernel.ask(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, any, |answer| {
-                // `struct inet_diag_msg` has the id after four bytes.
-                let id = answer.get(4..).and_then(<[u8]>::first_chunk);
-                found.extend(id.map(|id| Self { family, id: *id }).filter(|it| {
+            let request = Self::any(family).request(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP);
+            let listed = kernel.ask([request], |answer| {
+                found.extend(Self::read(answer).filter(|it| {
                     let is_spared = [0, 2].iter().any(|at| spared.contains(&it.port(*at)));
-                    addresses.contains(&it.address()) && !is_spared
+                    [4, 20].iter().any(|at| addresses.contains(&it.ip(*at))) && !is_spared
                 }));
             });
             if family == IPV4 || addresses.iter().any(IpAddr::is_ipv6) {
@@ -69,14 +72,24 @@ impl Socket {
         Connection::new((self.ip(20), self.port(2)), self.port(0))
     }
 
+    /// Returns its connection as the other end sees it.
+    pub(crate) fn as_client(&self) -> Connection {
+        Connection::new((self.address(), self.port(0)), self.port(2))
+    }
+
+    /// Whether its owner has closed it, and the other end has not acknowledged that.
+    pub(crate) fn is_closing(&self) -> bool {
+        self.state == FIN_WAIT1
+    }
+
     /// Ends these sockets. Their owners get an error, and the other ends a reset if the local address still exists.
     ///
     /// # Errors
     /// The kernel cannot do that, or does not allow it.
     pub fn destroy(all: &[Self]) -> io::Result<()> {
-        let mut kernel = Kernel::open()?;
+        let mut kernel = Kernel::open(SOCK_DIAG)?;
         for socket in all {
-            let answer = kernel.ask(SOCK_DESTROY, NLM_F_ACK, *socket, |_| {});
+            let answer = kernel.ask([socket.request(SOCK_DESTROY, NLM_F_ACK)], |_| {});
             // Otherwise it has ended by itself.
             let errno = answer.as_ref().err().and_then(Errno::from_io_error);
             if !matches!(errno, Some(Errno::NOENT | Errno::STALE)) {
@@ -89,7 +102,24 @@ impl Socket {
     /// As a request for a single socket, this finds none, because none has the port 0.
     fn any(family: u8) -> Self {
         let id = [0; size_of::<Id>()];
-        Self { family, id }
+        Self {
+            family,
+            state: 0,
+            id,
+        }
+    }
+
+    /// Reads a `struct inet_diag_msg`.
+    fn read(answer: &[u8]) -> Option<Self> {
+        let (&[family, state, ..], rest) = answer.split_first_chunk::<4>()?;
+        let id = *rest.first_chunk()?;
+        Some(Self { family, state, id })
+    }
+
+    /// A request with a `struct inet_diag_req_v2`.
+    fn request(&self, kind: u16, flags: u16) -> Request {
+        let head = [[self.family, TCP, 0, 0], OPEN.to_ne_bytes()];
+        (kind, flags, [head.as_flattened(), &self.id].concat())
     }
 
     fn port(&self, at: usize) -> u16 {
@@ -118,55 +148,6 @@ pub fn check_kernel() -> Result<(), String> {
     net::socket_with(AddressFamily::INET, raw, flags, Some(net::ipproto::RAW))
         .map(drop)
         .map_err(|error| format!("cannot send raw packets (CAP_NET_RAW): {error}"))
-}
-
-struct Kernel {
-    socket: OwnedFd,
-    buffer: Vec<u8>,
-}
-
-impl Kernel {
-    fn open() -> io::Result<Self> {
-        let (family, flags) = (AddressFamily::NETLINK, SocketFlags::CLOEXEC);
-        let socket = net::socket_with(family, SocketType::RAW, flags, Some(netlink::SOCK_DIAG))?;
-        let buffer = vec![0; ANSWER_BYTES];
-        Ok(Self { socket, buffer })
-    }
-
-    /// Sends a `struct inet_diag_req_v2`, and passes each answer to `take`.
-    fn ask(
-        &mut self,
-        kind: u16,
-        flags: u16,
-        about: Socket,
-        mut take: impl FnMut(&[u8]),
-    ) -> io::Result<()> {
-        let head = [[about.family, TCP, 0, 0], OPEN.to_ne_bytes()];
-        let body = DefaultMessage::new(kind, [head.as_flattened(), &about.id].concat());
-        let (mut header, mut bytes) = (NetlinkHeader::default(), Vec::new());
-        header.flags = NLM_F_REQUEST | flags;
-        let request = NetlinkMessage::new(header, NetlinkPayload::InnerMessage(body));
-        request.emit(&mut bytes).map_err(io::Error::other)?;
-        net::send(&self.socket, &bytes, SendFlags::empty())?;
-        loop {
-            let (length, _) = net::recv(&self.socket, &mut self.buffer[..], RecvFlags::empty())?;
-            let mut rest = &self.buffer[..length];
-            while !rest.is_empty() {
-                let answer = NetlinkMessage::<DefaultMessage>::deserialize(rest);
-                let answer = answer.map_err(io::Error::other)?;
-                let length = (answer.header.length as usize).next_multiple_of(4);
-                rest = rest.get(length..).unwrap_or_default();
-                match answer.payload {
-                    NetlinkPayload::InnerMessage(it) => take(it.payload()),
-                    NetlinkPayload::Error(it) if !it.is_ack() => return Err(it.to_io()),
-                    NetlinkPayload::Done(it) if it.code.is_some_and(|code| code < 0) => {
-                        return Err(io::Error::from_raw_os_error(-it.code.unwrap_or(0)));
-                    }
-                    _ => return Ok(()),
-                }
-            }
-        }
-    }
 }
 
 #[cfg(test)]

@@ -46,6 +46,12 @@ impl Store {
         lists.collect()
     }
 
+    /// Whether a list for an address has come since the last were taken. Only a node that has the address sends one.
+    #[must_use]
+    pub fn has_list(&self, address: IpAddr) -> bool {
+        fs::read_dir(self.0.join(address.to_string())).is_ok_and(|mut it| it.next().is_some())
+    }
+
     /// Notes the ports of the cluster's own connections.
     ///
     /// # Errors

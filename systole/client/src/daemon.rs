@@ -464,7 +464,7 @@ impl Daemon {
 }
 
 /// The tool that is named as the author of the stop in a restart. A rollback never goes back to that version by itself.
-pub const RESTARTING: &str = "crm_resource --restart";
+pub const RESTARTING: &str = request::RESTARTING;
 
 thread_local! {
     /// See [`in_the_name_of`].

@@ -202,6 +202,21 @@ fn the_command_that_status_names_gives_a_released_service_what_a_new_one_has_for
 }
 
 #[test]
+fn a_new_address_answers_udp_clients_and_is_not_the_source_of_the_nodes_own_connections() {
+    for (address, is_deprecated) in [("192.0.2.100", false), ("2001:db8::100", true)] {
+        let place = cluster();
+        place.expect(
+            &format!("service add new --template address --address {address} --force"),
+            0,
+            "",
+        );
+        let has = |pair| place.cib().contains(pair);
+        assert!(has(r#"name="correct_udp_source" value="true""#));
+        assert_eq!(has(r#"name="preferred_lft" value="0""#), is_deprecated);
+    }
+}
+
+#[test]
 fn the_status_says_what_a_kernel_lacks_for_the_clients() {
     let place = cluster();
     let mut document = cib::Element::parse(CLUSTER).unwrap();

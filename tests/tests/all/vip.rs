@@ -5,16 +5,17 @@ use std::{os::unix::fs::symlink, path::Path, process::Command};
 use tempfile::TempDir;
 
 #[test]
-#[ignore = "needs namespaces and iproute2"]
+#[ignore = "needs namespaces, iproute2 and nftables"]
 fn an_address_moves_and_is_announced() {
     let scratch = TempDir::new().unwrap();
     let program = tests::executable_anywhere().canonicalize().unwrap();
     symlink(program, scratch.path().join("systole")).unwrap();
     let apart = |words: &[&str]| {
         let mut command = Command::new("unshare");
-        command
-            .args(["--user", "--map-root-user", "--net"])
-            .args(words);
+        if !tests::is_root() {
+            command.args(["--user", "--map-root-user"]);
+        }
+        command.arg("--net").args(words);
         command
             .env_clear()
             .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
@@ -22,8 +23,10 @@ fn an_address_moves_and_is_announced() {
             .env("HA_RSCTMP", scratch.path());
         command.output()
     };
-    if !apart(&["ip", "link"]).is_ok_and(|o| o.status.success()) {
-        println!("skipped: user network namespaces are not allowed here, or iproute2 is missing");
+    if !apart(&["sh", "-c", "ip link && nft list ruleset"]).is_ok_and(|o| o.status.success()) {
+        println!(
+            "skipped: user network namespaces are not allowed here, or iproute2 or nftables is missing"
+        );
         return;
     }
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -31,4 +34,5 @@ fn an_address_moves_and_is_announced() {
     let agent = here.join("../agents/ocf/systole/vip").display().to_string();
     let output = apart(&["sh", &script, &agent]).unwrap();
     assert!(output.status.success(), "{output:?}");
+    print!("{}", String::from_utf8_lossy(&output.stdout));
 }

@@ -247,12 +247,37 @@ for addresses in '192.0.2.7/24 192.0.2.251' '2001:db8::7/64 2001:db8::251'; do
 	on $other ip address add "$address" dev net3 nodad 2>/dev/null
 	on $neighbour ip neighbour flush to "$OCF_RESKEY_ip"
 	behind lost $neighbour wait "$OCF_RESKEY_ip" 7000 once
+	ip neighbour flush to "$OCF_RESKEY_ip"
+	behind lost-here $$ wait "$OCF_RESKEY_ip" 7000 once
 	on $other ip address delete "$address" dev net3
 	mkdir -p "$HA_RSCTMP/connections/$OCF_RESKEY_ip"
 	client="${addresses#* }"
 	sed "s/open from/${client%1}2 7000/" "$log-lost" >"$HA_RSCTMP/connections/$OCF_RESKEY_ip/members"
+	sed "s/open from/$client 7000/" "$log-lost-here" >>"$HA_RSCTMP/connections/$OCF_RESKEY_ip/members"
 	OCF_RESKEY_assume_free=true expect 0 '' start
 	until_true says lost ended
+	until_true says lost-here ended
+
+	# A restart in place keeps a connection, unless its server closes it or another node turns out to have the address.
+	behind brief $$ serve 7001
+	server=$!
+	behind session $neighbour wait "$OCF_RESKEY_ip" 7000 once
+	behind served $neighbour wait "$OCF_RESKEY_ip" 7001 once
+	behind served-here $$ wait "$OCF_RESKEY_ip" 7001 once
+	OCF_RESKEY_CRM_meta_returning_address="$OCF_RESKEY_ip" expect 0 '' stop
+	kill $server
+	until_true says served ended
+	until_true says served-here ended
+	expect 0 '' start
+	OCF_RESKEY_CRM_meta_returning_address="$OCF_RESKEY_ip" expect 0 '' stop
+	! says session ended || fail "$OCF_RESKEY_ip: a restart has ended a session"
+	: >"$HA_RSCTMP/connections/$OCF_RESKEY_ip/members"
+	until_true says session ended
+	expect 0 '' start
+	behind renamed $neighbour wait "$OCF_RESKEY_ip" 7000 once
+	OCF_RESKEY_CRM_meta_returning_address=192.0.2.8 expect 0 '' stop
+	until_true says renamed ended
+	expect 0 '' start
 
 	# Without the right to send packets of its own, it still starts and stops.
 	for action in stop start stop; do
@@ -260,7 +285,75 @@ for addresses in '192.0.2.7/24 192.0.2.251' '2001:db8::7/64 2001:db8::251'; do
 	done
 	expect 7 '' monitor
 done
-unset OCF_RESKEY_reset_connections OCF_RESKEY_refuse_during_move
+unset OCF_RESKEY_refuse_during_move
+
+# The clients of a container's published port are told too, also those on this node.
+unshare --net sleep 600 &
+container=$!
+started="$started $container"
+until_true is_apart $container
+ip link add outer up type veth peer name inner netns $container
+on $container ip link set inner up
+for network in '172.17.0. 24' 'fd00:: 64'; do
+	set -- $network
+	ip address add "${1}1/$2" dev outer nodad 2>/dev/null
+	on $container ip address add "${1}2/$2" dev inner nodad 2>/dev/null
+	on $container ip route add default via "${1}1"
+done
+echo 1 | tee /proc/sys/net/ipv4/conf/all/forwarding /proc/sys/net/ipv6/conf/all/forwarding >/dev/null
+for hook in prerouting output; do
+	echo "table inet published { chain $hook { type nat hook $hook priority -100;
+		fib daddr type local tcp dport 8000 dnat ip to 172.17.0.2:7000; fib daddr type local tcp dport 8000 dnat ip6 to [fd00::2]:7000; }; }"
+done | nft -f - || fail 'cannot publish a port'
+behind container $container serve 7000
+for addresses in '192.0.2.7 192.0.2.251' '2001:db8::7 2001:db8::251'; do
+	export OCF_RESKEY_ip="${addresses% *}"
+	expect 0 '' start
+	behind own $neighbour wait "${addresses#* }" 8000 once
+	behind far $neighbour wait "$OCF_RESKEY_ip" 8000 once
+	behind near $$ wait "$OCF_RESKEY_ip" 8000 once
+	expect 0 '' stop
+	until_true says far ended
+	until_true says near ended
+	! says own ended || fail "$OCF_RESKEY_ip: a connection to the node's own address was reset"
+done
+nft delete table inet published
+unset OCF_RESKEY_reset_connections
+
+# A UDP server that listens on all addresses answers from the one at which it was asked.
+# answers MACHINE SOURCES ADDRESS…
+answers() {
+	machine="$1" sources="$2"
+	shift 2
+	said="$(on "$machine" perl "$clients" ask 7000 "$@")"
+	[ "$said" = "$sources " ] || fail "'$*' have answered from '$said' instead of '$sources'"
+}
+behind echo $$ echo 7000
+for addresses in '192.0.2.7 192.0.2.251' '2001:db8::7 2001:db8::251'; do
+	if ! grep -q 4294967295 /proc/self/uid_map; then
+		echo 'skipped: the source of UDP answers: in a user namespace, the kernel may refuse to change packets'
+		break
+	fi
+	own="${addresses#* }"
+	export OCF_RESKEY_ip="${addresses% *}" OCF_RESKEY_preferred_lft=0 OCF_RESKEY_correct_udp_source=true
+	expect 0 '' start
+	answers $neighbour "$addresses $addresses" $addresses $addresses
+	answers $$ "$addresses" $addresses
+	nft flush ruleset
+	answers $neighbour "$own" "$OCF_RESKEY_ip"
+	OCF_RESKEY_CRM_meta_interval=10000 expect 0 '' monitor
+	answers $neighbour "$OCF_RESKEY_ip" "$OCF_RESKEY_ip"
+	# An administrator may save the rules, and have them loaded at the next boot.
+	saved="$(nft list ruleset)"
+	OCF_RESKEY_correct_udp_source=false expect 0 '' reload-agent
+	answers $neighbour "$own" "$OCF_RESKEY_ip"
+	echo "$saved" | nft -f - || fail "nft cannot read its own listing: $saved"
+	expect 0 '' reload-agent
+	answers $neighbour "$OCF_RESKEY_ip" "$OCF_RESKEY_ip"
+	expect 0 '' stop
+	[ -z "$(nft list ruleset)" ] || fail "a stop has left $(nft list ruleset)"
+done
+unset OCF_RESKEY_preferred_lft OCF_RESKEY_correct_udp_source
 
 # On an interface without an address of its own, removing the first address keeps the others.
 ip link add bare type veth peer name port4

@@ -12,6 +12,9 @@ pub const PRIVATE: &str = "private:";
 /// Name prefix of transient attributes that are a node's capacities (`attrd_updater --utilization`).
 pub const UTILIZATION: &str = "#utilization:";
 
+/// The `update-client` of the change by which a restart stops its resource.
+pub const RESTARTING: &str = "crm_resource --restart";
+
 /// Returns the kind of set in which the document shows a transient attribute, and its name there.
 #[must_use]
 pub fn set_and_name(attribute: &str) -> (&'static str, &str) {

@@ -5,7 +5,7 @@
 
 use super::{
     check,
-    connections::{REFUSES, RESETS, after_promotion},
+    connections::{CORRECTS_UDP, LIFETIME, REFUSES, RESETS, after_promotion},
     settings::{META, PARAMETERS},
     template::{self, NODE_LIST, ON_MEMBERS, WAIT_FOR_LAST_PRIMARY, is_own_failure_timeout},
     wish::{Template, Wish},
@@ -30,12 +30,14 @@ const EARLIER_TIMES: [[&str; 4]; 3] = [
 ];
 
 /// Earlier releases did not set these, or a default of the cluster took their place. They may be missing.
-const ADDED: [(Kind, &str); 9] = [
+const ADDED: [(Kind, &str); 11] = [
     (Kind::Meta, FAILURE_TIMEOUT.name),
     (Kind::Meta, MIGRATION_THRESHOLD.name),
     (Kind::Meta, MOVE_AFTER_FAILURES.name),
     (Kind::Meta, RESOURCE_STICKINESS.name),
     (Kind::Parameter, hang::TIMEOUT),
+    (Kind::Parameter, CORRECTS_UDP),
+    (Kind::Parameter, LIFETIME),
     (Kind::Parameter, REFUSES),
     (Kind::Parameter, RESETS),
     (Kind::Parameter, RETRY_AFTER),

@@ -25,6 +25,33 @@ impl Site {
         WAIT.until("the client has noticed", || said().contains("ended"));
     }
 
+    /// Runs a command that restarts the address, while a client is connected to a server that is no part of the service.
+    fn assert_other_session_outlasts(&self, command: &str) {
+        let (lab, node) = (&self.cluster.lab, self.primary());
+        let script = lab.share("clients.pl", CLIENTS);
+        lab.on(
+            node,
+            &format!("setsid -f perl {script} serve 7000 >/dev/null 2>&1"),
+        );
+        let sessions = || lab.on(node, "ss -Htn state established sport 7000");
+        WAIT.until("the server listens", || {
+            lab.on(node, "ss -Htln").contains(":7000")
+        });
+        let before = sessions().lines().count();
+        self.client(&format!(
+            "perl {script} wait {ADDRESS} 7000 once >/dev/null 2>&1 </dev/null &"
+        ));
+        WAIT.until("the client has connected", || {
+            sessions().lines().count() > before
+        });
+        self.cluster.run(command);
+        assert_eq!(
+            (self.primary(), sessions().lines().count()),
+            (node, before + 1),
+            "{command}"
+        );
+    }
+
     /// Moves the primary while a client runs this command again and again. Returns all that it has printed.
     pub(super) fn said_during_move(&self, command: &str) -> String {
         let next = other(self.primary());
@@ -51,6 +78,11 @@ fn clients_of_redis_follow_a_move_and_a_loss_of_power() {
         let said = site.said_during_move(&format!("redis-cli -h {ADDRESS} set key 1"));
         assert!(said.contains("OK") && !said.contains("READONLY"), "{said}");
     });
+    redis.wait_for_replicas(2);
+    site.assert_other_session_outlasts("systole service restart db --yes --hold 0");
+    site.assert_other_session_outlasts(
+        "systole service set db-address cidr_netmask=24 --yes --hold 0",
+    );
     redis.wait_for_replicas(2);
     site.assert_waiting_client_notices(6379, || site.switch_off(&[site.primary()]));
 }

@@ -1,11 +1,13 @@
 //! Knows which addresses the cluster has just taken off a node, so that their next start need not ask the network whether they are free.
 //!
 //! Only an address that was up counts: the stop after a failed start says nothing about the machine that may have it.
+//!
+//! The stop of an address gets a hint too, if the address is expected back on its node. Its agent then keeps the connections.
 
 use super::{history, transition::Transition};
 use crate::{
     command::AgentAction, entry::Grade, ids::NodeName, journal::JournalRecord, member::Local,
-    v2::Entry,
+    request::RESTARTING, v2::Entry,
 };
 use cib::{
     Element,
@@ -18,6 +20,8 @@ use std::collections::BTreeMap;
 const IS_FREE: &str = "CRM_meta_address_is_free";
 /// The hint that names the addresses that start next on the node, as `ADDRESS` or `ADDRESS%INTERFACE`, separated by spaces.
 const NEXT: &str = "CRM_meta_next_addresses";
+/// The hint for a stop that names the address with which the resource is expected to start again on the same node.
+const RETURNING: &str = "CRM_meta_returning_address";
 /// The most addresses in that hint. The agent probes them all at once.
 const MOST_NEXT: usize = 64;
 /// After this time, somebody may have given the address to another machine.
@@ -116,13 +120,34 @@ impl Local {
         }
     }
 
-    /// Tells the start of an address that it is free, or else which addresses can be probed with it.
+    /// The address that a resource is expected to bring up again on the node on which it is being stopped. A person's restart
+    /// consists of two changes, so its start is not in the transition of its stop.
+    fn returning_address(&self, transition: &Transition, stop: &Action) -> Option<String> {
+        let id = &stop.resource.as_ref()?.id;
+        let is_own = |it: &&Action| it.resource.as_ref().is_some_and(|it| it.id == *id);
+        let mut starts = transition.actions().filter(is_own);
+        let is_restart = self.facts.state.cib.attr("update-client") == Some(RESTARTING);
+        let next = starts.find(|it| it.operation == "start");
+        let next = next.or(is_restart.then_some(stop));
+        next.filter(|it| it.node == stop.node)?
+            .attributes
+            .get("ip")
+            .cloned()
+    }
+
+    /// Tells the start of an address that it is free, or else which addresses can be probed with it. Tells a stop what returns.
     pub(crate) fn add_address_hints(
         &self,
         transition: &Transition,
         action: &Action,
         agent: &mut AgentAction,
     ) {
+        if is_of_address(action, "stop") {
+            let returning = self.returning_address(transition, action);
+            agent
+                .parameters
+                .extend(returning.map(|it| (RETURNING.to_owned(), it)));
+        }
         if !starts_address(action) {
             return;
         }
@@ -158,10 +183,14 @@ impl Local {
 }
 
 fn starts_address(action: &Action) -> bool {
+    is_of_address(action, "start")
+}
+
+fn is_of_address(action: &Action, operation: &str) -> bool {
     let agent = action
         .resource
         .as_ref()
-        .filter(|_| action.operation == "start");
+        .filter(|_| action.operation == operation);
     let agent = agent.map(|it| Agent::new(it.provider.as_deref(), &it.kind));
     agent.is_some_and(|it| it.has(Capability::TakesAddressHints))
 }

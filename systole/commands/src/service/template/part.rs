@@ -2,7 +2,11 @@
 
 use crate::{
     configuration::{self as config, ADDRESS_AGENT},
-    service::{settings::MONITOR_INTERVAL_S, wish::Wish},
+    service::{
+        connections::{CORRECTS_UDP, LIFETIME},
+        settings::MONITOR_INTERVAL_S,
+        wish::Wish,
+    },
 };
 use cib::{Element, options::resource::ALLOW_MIGRATE};
 use ocf_runner::metadata::ActionInfo;
@@ -40,11 +44,19 @@ impl Part {
         }
     }
 
-    pub(super) fn address(role: &str, address: &str) -> Self {
+    /// An address that behaves as it did under keepalived.
+    pub(super) fn plain_address(role: &str, address: &str) -> Self {
         let (ip, bits) = ip_and_bits(address);
         Self::new(role, ADDRESS_AGENT)
             .with("ip", ip)
             .with_any("cidr_netmask", bits)
+    }
+
+    pub(super) fn address(role: &str, address: &str) -> Self {
+        Self::plain_address(role, address)
+            .with(CORRECTS_UDP, "true")
+            // Otherwise the kernel takes an IPv6 address for the node's own connections, and a move ends them.
+            .with_any(LIFETIME, address.contains(':').then_some("0"))
     }
 
     pub(super) fn can(&self, action: &str) -> bool {
