@@ -1,11 +1,21 @@
 //! Files from Debian packages that tests must not install, because they bring a server or another cluster manager.
 
+pub mod root;
+
 use crate::run;
 use std::{
     path::{Path, PathBuf},
     process::Command,
     time::Duration,
 };
+
+/// Returns the code name of this machine's release, if it runs Debian.
+pub fn release() -> Option<String> {
+    let text = std::fs::read_to_string("/etc/os-release").ok()?;
+    let value = |name| text.lines().find_map(|line| line.strip_prefix(name));
+    let name = value("VERSION_CODENAME=").filter(|_| value("ID=") == Some("debian"));
+    name.map(str::to_owned)
+}
 
 /// Returns the newest version of PostgreSQL whose server is installed, or else that of Debian 12.
 pub fn postgresql_version() -> u32 {

@@ -102,6 +102,9 @@ pub fn prepare(tier: Tier, checks_form: bool, mut tally: Tally) -> Tally {
         packages::install_for_tests(&mut tally);
         sshd::provide(&mut tally);
     }
+    if tier >= Tier::Full {
+        packages::install(&["debootstrap"], &mut tally);
+    }
     if checks_form {
         form(&mut tally);
     }

@@ -44,6 +44,7 @@ mod routed_address;
 mod sbd;
 mod security;
 mod seeing;
+mod servers;
 mod service;
 mod sick_host;
 mod slow_machines;

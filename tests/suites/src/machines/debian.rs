@@ -1,34 +1,13 @@
-//! Installs Debian 12 into a folder, and keeps the root from which hosts in namespaces boot.
+//! The Debian 12 of the machines, and the root from which hosts in namespaces boot.
 
-use super::{
-    Result, folder,
-    process::{announced, enclosed},
-};
-use std::{
-    env, fs,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use super::{Result, folder};
+use std::path::{Path, PathBuf};
+use tests::debian::root;
 
-const DOWNLOAD: Duration = Duration::from_secs(30 * 60);
-
-/// Runs first in every new root.
-const BEGIN: &str = "\
-export DEBIAN_FRONTEND=noninteractive
-printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d
-chmod +x /usr/sbin/policy-rc.d
-add() { eatmydata apt-get install -y --no-install-recommends \"$@\"; }
-add systemd systemd-sysv dbus iproute2 iputils-ping iputils-arping procps psmisc curl nginx-light ipmitool fence-agents \
-  resource-agents pacemaker-resource-agents
-";
-
-/// Runs last. It disables what the cluster starts, and what would only slow down a boot.
-const END: &str = "\
-apt-get clean
+/// What every machine has. What the cluster starts is disabled.
+const COMMON: &str = "\
+add iputils-ping iputils-arping psmisc curl nginx-light ipmitool fence-agents resource-agents pacemaker-resource-agents
 systemctl disable nginx logd
-systemctl mask timers.target getty.target e2scrub_reap.service
-rm -f /usr/sbin/policy-rc.d /etc/hostname /etc/resolv.conf
-: >/etc/machine-id
 ";
 
 /// What the hosts have besides. Their only repository has Debian's own Pacemaker, whose libraries are already installed.
@@ -55,35 +34,10 @@ pub(super) fn root_of_hosts() -> Result<PathBuf> {
 
 /// Fills a folder anew, unless it was made by the same recipe before.
 pub(super) fn keep(dir: &Path, recipe: &str, make: impl FnOnce() -> Result) -> Result {
-    let (stamp, recipe) = (dir.join("recipe"), format!("{BEGIN}{recipe}{END}"));
-    if fs::read_to_string(&stamp).is_ok_and(|known| known == recipe) {
-        return Ok(());
-    }
-    println!("Downloading Debian 12 into {}", dir.display());
-    if dir.exists() {
-        fs::remove_dir_all(dir)?;
-    }
-    make()?;
-    Ok(fs::write(stamp, recipe)?)
+    root::keep(dir, &format!("{COMMON}{recipe}"), make)
 }
 
-/// Installs Debian with these files, and runs a script there, in which `add` installs packages.
+/// Installs a machine's Debian with these files, and runs a script there, in which `add` installs packages.
 pub(super) fn install(root: &Path, files: &[(String, String)], script: &str) -> Result {
-    fs::create_dir_all(root)?;
-    let mut base = enclosed("debootstrap");
-    base.args(["--variant=minbase", "--include=eatmydata", "bookworm"]);
-    base.arg(root).args(env::var_os("MIRROR"));
-    announced(&mut base, "download Debian", DOWNLOAD)?;
-    for (path, text) in files {
-        put(&root.join(path), text)?;
-    }
-    let mut rest = enclosed("chroot");
-    let script = format!("{BEGIN}{script}{END}");
-    rest.arg(root).args(["sh", "-ec", &script]);
-    announced(&mut rest, "install the guests' packages", DOWNLOAD)
-}
-
-pub(super) fn put(file: &Path, text: &str) -> Result {
-    fs::create_dir_all(file.parent().unwrap_or(file))?;
-    Ok(fs::write(file, text)?)
+    root::install(root, "bookworm", files, &format!("{COMMON}{script}"))
 }

@@ -1,9 +1,7 @@
 //! The disk from which the guests in qemu boot: Debian 12 with servers and agents, but without Systole. It is kept for the next run.
 
 use super::{
-    Result,
-    debian::{self, put},
-    folder,
+    Result, debian, folder,
     network::{self, NAMES},
     process::{announced, output, tied},
 };
@@ -12,6 +10,7 @@ use std::{
     path::{Path, PathBuf},
     time::Duration,
 };
+use tests::debian::root::put;
 
 const BRIEF: Duration = Duration::from_secs(10 * 60);
 

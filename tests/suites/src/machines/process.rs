@@ -17,14 +17,6 @@ pub(super) fn tied(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// Like [`tied`], for a program whose children and mounts must go with it.
-pub(super) fn enclosed(program: impl AsRef<OsStr>) -> Command {
-    let mut command = tied("unshare");
-    command.args(["--pid", "--mount-proc", "--kill-child"]);
-    command.arg(program);
-    command
-}
-
 /// Runs a program that must succeed, and returns what it has printed.
 pub(super) fn output(command: &mut Command, limit: Duration) -> Result<String> {
     let ended = run::quietly(command, limit);
