@@ -120,6 +120,26 @@ fn other_nodes_are_fenced_side_by_side_while_the_coordinator_stays_running() {
     assert_eq!(stage.fenced, ["b", "c"]);
 }
 
+/// A node that has had no quorum may have given an order of its own, which is not in the log.
+#[test]
+fn a_node_is_not_fenced_while_an_order_of_its_own_is_open() {
+    const OPEN_ORDERS: &str = "private:systole-open-orders";
+    let mut stage = three();
+    let status = stage.statuses.entry("b".to_owned()).or_default();
+    let orders = r#"{"b-1-1-absent-1:loss":["c",60000]}"#.to_owned();
+    status.attributes.insert(OPEN_ORDERS.to_owned(), orders);
+    stop_fails_on(&mut stage, "b");
+    stage.pass(10_000);
+    assert_eq!(stage.fenced, [""; 0]);
+
+    let status = stage.statuses.entry("b".to_owned()).or_default();
+    status.stamp.sequence += 1;
+    status.attributes.remove(OPEN_ORDERS);
+    stage.publish("b");
+    stage.pass(5_000);
+    assert_eq!(stage.fenced, ["b"]);
+}
+
 #[test]
 fn a_lost_node_and_a_request_are_not_postponed() {
     let mut stage = three();

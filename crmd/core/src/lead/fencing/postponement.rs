@@ -37,6 +37,11 @@ impl Postponement {
         if let Some(other) = fenced.find(|other| target == me || *other == me) {
             return Some(Self::Fences(other.clone()));
         }
+        // An order that the target has given without a quorum is not in the log.
+        let own_orders = facts.statuses().published(target).open_orders();
+        if let Some((other, _)) = own_orders.into_values().next() {
+            return Some(Self::Fences(other));
+        }
         // After the timeout, the "on" has failed. The log keeps it open, so the nodes that remain can go on trying.
         let timeout_ms = facts.fencing_policy().timeout_ms;
         let mut reboots = facts.open_reboots().into_iter();
