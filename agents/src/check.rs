@@ -9,13 +9,18 @@
 //!
 //! With the parameter `attribute`, it has no server, and is a `tracker`.
 
+mod calm;
+mod fitting;
 mod instances;
 mod listeners;
+mod queue;
 mod restart;
 mod retries;
 pub mod settings;
 mod tracker;
 mod watched;
+
+pub use fitting::fitting_check;
 
 use crate::{
     call::{Call, Failure},
@@ -61,6 +66,11 @@ const LAST_MOMENTS: Duration = Duration::from_secs(2);
 const PASSING: &str = "passing";
 const FAILING: &str = "failing";
 
+/// The extensions of the other files in which a check remembers something.
+const TIMES: &str = "times";
+const DOUBT: &str = "doubt";
+const CALM: &str = "calm";
+
 /// What a check with a server remembers, in milliseconds since the boot.
 #[derive(Default, Serialize, Deserialize)]
 struct Times {
@@ -101,14 +111,12 @@ fn stop(call: &Call, has_failed: bool) -> Result<(), Failure> {
         watched::stop(call);
         tracker::stop(call, attribute);
     }
-    // A tracker has none.
-    let _ = fs::remove_file(times_file(call));
-    if let Some(program) = call.parameter(settings::PROGRAM).filter(|_| has_failed)
-        && let Ok(Settings { probe, .. }) = Settings::of(|name| call.parameter(name))
-        && let Some(address) = probe.address()
-        && is_server_stopping(call)
-    {
-        listeners::end(program, address.port(), LAST_MOMENTS);
+    for extension in [TIMES, DOUBT, CALM] {
+        // Not every check has each of them.
+        let _ = fs::remove_file(file(call).with_extension(extension));
+    }
+    if has_failed && let Ok(settings) = Settings::of(|name| call.parameter(name)) {
+        hasten_stop(call, &settings);
     }
     match fs::remove_file(file(call)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -116,6 +124,27 @@ fn stop(call: &Call, has_failed: bool) -> Result<(), Failure> {
         }
         _ => Ok(()),
     }
+}
+
+/// Keeps the stop of a server that hangs from taking its whole timeout.
+fn hasten_stop(call: &Call, settings: &Settings) {
+    let stateless = call
+        .parameter(settings::PROGRAM)
+        .zip(settings.probe.address());
+    if stateless.is_none() && settings.kill_after.is_none() || !is_server_stopping(call) {
+        return;
+    }
+    if let Some((program, address)) = stateless {
+        listeners::end(program, address.port(), LAST_MOMENTS);
+    }
+    if let Some((time, note)) = settings.kill_after.zip(hang_note(call)) {
+        // Without the note, the server has its whole timeout.
+        let _ = fs::write(note, format!("{}\n", time.as_millis()));
+    }
+}
+
+fn hang_note(call: &Call) -> Option<PathBuf> {
+    Some(ocf_runner::hang_note(&call.scratch_dir, call.meta(SERVER)?))
 }
 
 /// A check is also stopped alone, as when it is changed.
@@ -143,7 +172,7 @@ fn file(call: &Call) -> PathBuf {
 }
 
 fn times_file(call: &Call) -> PathBuf {
-    file(call).with_extension("times")
+    file(call).with_extension(TIMES)
 }
 
 impl<'c> Check<'c> {
@@ -166,6 +195,8 @@ impl<'c> Check<'c> {
                 None => tracker::start(self, attribute),
             };
         }
+        // The stop for which a note was left may not have come, and a later one is that of a healthy server.
+        let _ = hang_note(self.call).map(fs::remove_file);
         let until = Instant::now() + self.settings.grace;
         let why = loop {
             match self.passes_in_a_row(START_PAUSE) {
@@ -203,6 +234,9 @@ impl<'c> Check<'c> {
         if was_failing && !self.call.is_recurring() {
             // A clean-up ends with a probe: somebody wants every node to be tried again.
             self.forget_failures();
+        }
+        if !was_failing && self.call.is_recurring() && self.is_calm() {
+            return Ok(());
         }
         let why = match was_failing {
             true => match self.passes_in_a_row(interval) {
@@ -272,7 +306,13 @@ impl<'c> Check<'c> {
         let probe = &self.settings.probe;
         let result = match self.missing_address() {
             Some(ip) => Err(format!("{ip} is not an address of this node")),
-            None => self.runtime.block_on(self.trier.attempt()),
+            None => match probe.datagram() {
+                Some((datagram, address)) => {
+                    let file = file(self.call).with_extension(DOUBT);
+                    queue::attempt(datagram, address, self.settings.timeout, &file)
+                }
+                None => self.runtime.block_on(self.trier.attempt()),
+            },
         };
         let result = match (result, self.settings.is_reversed) {
             (Ok(()), true) => Err("it succeeds, and is meant to fail".to_owned()),
@@ -411,7 +451,35 @@ impl<'c> Check<'c> {
         nodes.map(str::to_owned).collect()
     }
 
+    /// The checked port with the time between its attempts, if it may be left in peace between them.
+    fn calm_port(&self) -> Option<(calm::Port, Duration)> {
+        let (protocol, address) = self.settings.probe.bare_port()?;
+        let interval = self
+            .settings
+            .calm_interval
+            .filter(|_| !self.settings.is_reversed)?;
+        let file = file(self.call).with_extension(CALM);
+        Some((
+            calm::Port {
+                protocol,
+                address,
+                file,
+            },
+            interval,
+        ))
+    }
+
+    fn is_calm(&self) -> bool {
+        self.missing_address().is_none()
+            && self
+                .calm_port()
+                .is_some_and(|(port, interval)| port.is_calm(interval))
+    }
+
     fn note_pass(&self) {
+        if let Some((port, _)) = self.calm_port() {
+            port.note_pass();
+        }
         let (passed_ms, waits_ms) = (now_ms(), None);
         // Without the file, a restarted server gets its grace even if it has answered since.
         let _ = scratch::write(

@@ -6,10 +6,12 @@ use crate::{
     call::{Call, Failure},
     cluster::Cluster,
     outlook::{Outlook, Weight},
+    sockets,
 };
 use client::time;
 use crmd_core::copies::State;
 use ocf_runner::OcfCode;
+use process::remains::Process;
 use serde::{Deserialize, Serialize};
 use std::fs;
 
@@ -35,6 +37,17 @@ impl Activity {
         Some(Self::parse(pid, &String::from_utf8_lossy(&status)))
     }
 
+    /// The same for every thread of these processes.
+    pub(crate) fn of_threads(processes: &[Process]) -> Vec<Self> {
+        let folders = processes.iter().map(|it| format!("/proc/{}/task", it.id()));
+        let threads = folders.flat_map(|folder| sockets::numbered(&folder));
+        threads.filter_map(Self::of).collect()
+    }
+
+    pub(crate) fn is_runnable(&self) -> bool {
+        self.is_runnable
+    }
+
     pub(crate) fn parse(pid: i32, status: &str) -> Self {
         let fields = || status.lines().filter_map(|line| line.split_once(":\t"));
         let counts = fields().filter(|(name, _)| name.ends_with("ctxt_switches"));
@@ -51,6 +64,14 @@ impl Activity {
     pub(crate) fn stands_still(before: Option<Self>, now: Option<Self>) -> bool {
         before == now && now.is_some_and(|it| !it.is_runnable)
     }
+}
+
+/// Whether a process is suspended, by a signal or by a debugger.
+pub(crate) fn is_suspended(pid: i32) -> bool {
+    let status = fs::read(format!("/proc/{pid}/status")).unwrap_or_default();
+    let status = String::from_utf8_lossy(&status);
+    let state = status.lines().find_map(|it| it.strip_prefix("State:\t"));
+    state.is_some_and(|it| it.starts_with(['T', 't']))
 }
 
 /// Returns the state of the copy that would be the primary without the one on this node, if there is such a copy. A cluster that cannot be

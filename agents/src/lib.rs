@@ -26,6 +26,7 @@ pub mod redis;
 mod route;
 mod scratch;
 pub mod script;
+mod sockets;
 mod watcher;
 
 use call::{Call, Failure};

@@ -1,19 +1,13 @@
 //! Finds out whether clients can reach a server at the addresses of its service. A server binds its addresses when it starts, so one that names
 //! them cannot take clients at an address that comes later.
 
-use crate::{cluster::Cluster, scratch::now_ms};
+use crate::{cluster::Cluster, scratch::now_ms, sockets::Protocol};
 use crmd_core::copies::Advice;
 use ipnet::IpNet;
 use nix::{ifaddrs::getifaddrs, net::if_::InterfaceFlags, sys::socket::SockaddrStorage};
 use serde::{Deserialize, Serialize};
-use std::{
-    fs::File,
-    io::{BufRead as _, BufReader},
-    net::IpAddr,
-};
+use std::net::IpAddr;
 
-/// The state of a listening socket in `/proc/net/tcp`.
-pub(crate) const LISTENS: &str = "0A";
 /// How long the addresses of a service are taken to stay the same.
 const FRESH_MS: u64 = 30_000;
 
@@ -79,34 +73,11 @@ fn is_heard(address: IpAddr, bound: &[IpAddr]) -> bool {
     bound.iter().any(|it| *it == address || covers_all(it))
 }
 
-/// The addresses at which something listens on a port. The kernel lists them before the connections, of which there may be many.
+/// The addresses at which something listens on a TCP port.
 pub(crate) fn bound(port: u16) -> Option<Vec<IpAddr>> {
-    let tables = ["tcp", "tcp6"].map(|name| File::open(format!("/proc/net/{name}")).ok());
-    tables[0].as_ref()?;
-    let sockets = tables.into_iter().flatten().flat_map(|table| {
-        let lines = BufReader::new(table).lines().map_while(Result::ok);
-        lines.skip(1).map_while(|line| listener(&line))
-    });
-    let own = sockets.filter(|(_, its_port)| *its_port == port);
-    Some(own.map(|(address, _)| address).collect())
-}
-
-/// Reads a line of such a table, if it is that of a listening socket.
-fn listener(line: &str) -> Option<(IpAddr, u16)> {
-    let [_, local, _, LISTENS, ..] = Vec::from_iter(line.split_whitespace())[..] else {
-        return None;
-    };
-    let (address, port) = local.split_once(':')?;
-    let mut bytes = Vec::new();
-    for at in (0..address.len()).step_by(8) {
-        let word = u32::from_str_radix(address.get(at..at + 8)?, 16).ok()?;
-        bytes.extend(word.to_ne_bytes());
-    }
-    let address = match <[u8; 4]>::try_from(&*bytes) {
-        Ok(four) => IpAddr::from(four),
-        Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?),
-    };
-    Some((address, u16::from_str_radix(port, 16).ok()?))
+    let all = Protocol::Tcp.listeners()?.into_iter().map(|it| it.local);
+    let own = all.filter(|it| it.port() == port);
+    Some(own.map(|it| it.ip()).collect())
 }
 
 #[cfg(test)]

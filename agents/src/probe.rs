@@ -3,20 +3,24 @@
 use crate::{
     interfaces,
     script::{Invocation, Script},
+    sockets::Protocol,
 };
 use process::{End, Program};
 use reqwest::{Client, Url, redirect::Policy};
 use std::{
     error::Error,
     fmt, io,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
     time::Duration,
 };
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::TcpStream,
+    net::{TcpSocket, TcpStream},
     time::timeout,
 };
+
+/// A connection within this node is there at once, or never.
+const LOOPBACK_LIMIT: Duration = Duration::from_millis(20);
 
 /// A way to try a service.
 #[derive(Clone, Debug)]
@@ -32,10 +36,60 @@ enum Kind {
     Tcp(String),
     /// The server also reacts to the connection. The kernel alone accepts one for a server that hangs.
     Reaction(SocketAddr),
+    /// The server answers this datagram, with whatever it likes.
+    Datagram(Datagram, SocketAddr),
     /// A shell command exits with 0.
     Command(Script),
     /// A network interface of this node is up, and has a carrier.
     Interface(String),
+}
+
+/// What is sent to a UDP port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Datagram {
+    /// It means nothing in any protocol, but takes up space in the server's queue.
+    Empty,
+    /// A question that a name server answers or refuses by itself, without asking another.
+    DnsQuery,
+}
+
+impl Datagram {
+    /// Whether a healthy server always answers it.
+    pub(crate) fn is_answered(self) -> bool {
+        self == Self::DnsQuery
+    }
+
+    /// Returns the socket for the answer. It is not connected, because a server may answer from another address or port.
+    pub(crate) fn send(self, to: SocketAddr) -> io::Result<UdpSocket> {
+        let bytes: &[u8] = match self {
+            Self::Empty => b"",
+            // The TXT record of version.bind in the class CHAOS, without recursion (RFC 1035, 4.1; RFC 4892, 2.2).
+            Self::DnsQuery => b"sy\0\0\0\x01\0\0\0\0\0\0\x07version\x04bind\0\0\x10\0\x03",
+        };
+        let socket = match to {
+            SocketAddr::V4(_) => UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)),
+            SocketAddr::V6(_) => UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)),
+        }?;
+        socket.send_to(bytes, to).map(|_| socket)
+    }
+
+    /// Asks a name server for the address of localhost. BIND answers the first question only three times a second, but a server
+    /// without that name may log this one or pass it on. So a check sends it only if the first has had no answer.
+    pub(crate) fn send_second(self, socket: &UdpSocket, to: SocketAddr) -> io::Result<()> {
+        let query = b"sz\0\0\0\x01\0\0\0\0\0\0\x09localhost\0\0\x01\0\x01";
+        match self {
+            Self::Empty => Ok(()),
+            Self::DnsQuery => socket.send_to(query, to).map(drop),
+        }
+    }
+
+    async fn exchange(self, to: SocketAddr) -> io::Result<()> {
+        let socket = self.send(to)?;
+        self.send_second(&socket, to)?;
+        socket.set_nonblocking(true)?;
+        let socket = tokio::net::UdpSocket::from_std(socket)?;
+        socket.recv_from(&mut [0; 1]).await.map(drop)
+    }
 }
 
 impl Probe {
@@ -80,6 +134,26 @@ impl Probe {
         Self(Kind::Reaction(address))
     }
 
+    pub(crate) fn of_datagram(datagram: Datagram, address: SocketAddr) -> Self {
+        Self(Kind::Datagram(datagram, address))
+    }
+
+    pub(crate) fn datagram(&self) -> Option<(Datagram, SocketAddr)> {
+        match self.0 {
+            Kind::Datagram(datagram, address) => Some((datagram, address)),
+            _ => None,
+        }
+    }
+
+    /// Returns the port that it tries without speaking the server's protocol, if it does that.
+    pub(crate) fn bare_port(&self) -> Option<(Protocol, SocketAddr)> {
+        match self.0 {
+            Kind::Reaction(address) => Some((Protocol::Tcp, address)),
+            Kind::Datagram(Datagram::Empty, address) => Some((Protocol::Udp, address)),
+            _ => None,
+        }
+    }
+
     /// Returns whether it runs a command.
     #[must_use]
     pub fn is_command(&self) -> bool {
@@ -91,7 +165,7 @@ impl Probe {
     pub fn address(&self) -> Option<SocketAddr> {
         match &self.0 {
             Kind::HttpAt(url, ip) => Some(SocketAddr::new(*ip, url.port_or_known_default()?)),
-            Kind::Reaction(address) => Some(*address),
+            Kind::Reaction(address) | Kind::Datagram(_, address) => Some(*address),
             _ => None,
         }
     }
@@ -146,6 +220,8 @@ impl fmt::Display for Probe {
             }
             Kind::Tcp(address) => write!(f, "tcp://{address}"),
             Kind::Reaction(address) => write!(f, "tcp://{address}"),
+            Kind::Datagram(Datagram::Empty, address) => write!(f, "udp://{address}"),
+            Kind::Datagram(Datagram::DnsQuery, address) => write!(f, "dns://{address}"),
             Kind::Command(script) => write!(f, "'{}'", script.line),
             Kind::Interface(name) => write!(f, "the interface {name}"),
         }
@@ -176,6 +252,10 @@ impl Trier {
                 connected.map(drop).map_err(in_words)
             }
             Kind::Reaction(address) => self.in_time(provoke(*address)).await?.map_err(in_words),
+            Kind::Datagram(datagram, address) => {
+                let answered = self.in_time(datagram.exchange(*address)).await?;
+                answered.map_err(in_words)
+            }
         }
     }
 
@@ -196,12 +276,29 @@ impl Trier {
 
 /// Connects, says that nothing will be sent, and waits until the server greets or hangs up.
 async fn provoke(address: SocketAddr) -> io::Result<()> {
-    let mut stream = TcpStream::connect(address).await?;
+    let mut stream = match timeout(LOOPBACK_LIMIT, connect_from_loopback(address)).await {
+        Ok(Ok(stream)) => stream,
+        // The server is on another node, or a firewall or a container's network is in the way.
+        _ => TcpStream::connect(address).await?,
+    };
     // An error is a reaction too: some servers reset a connection in place of closing it.
     if stream.shutdown().await.is_ok() {
         let _ = stream.read(&mut [0; 1024]).await;
     }
     Ok(())
+}
+
+/// Servers such as MariaDB block an address from which too many connections say nothing, but never loopback. The other addresses of
+/// this node are also those of its real clients.
+async fn connect_from_loopback(address: SocketAddr) -> io::Result<TcpStream> {
+    // This fails unless the address is one of this node.
+    UdpSocket::bind((address.ip(), 0))?;
+    let (socket, loopback) = match address {
+        SocketAddr::V4(_) => (TcpSocket::new_v4()?, IpAddr::from(Ipv4Addr::LOCALHOST)),
+        SocketAddr::V6(_) => (TcpSocket::new_v6()?, IpAddr::from(Ipv6Addr::LOCALHOST)),
+    };
+    socket.bind(SocketAddr::new(loopback, 0))?;
+    socket.connect(address).await
 }
 
 async fn run(script: &Script, limit: Duration) -> Result<(), String> {

@@ -181,6 +181,16 @@ impl Runner {
             Err(outcome) => *outcome,
         };
         outcome.started_wall_s = started_wall_s;
+        // The daemon marks its operations, and a tool must not change the host.
+        let is_running = outcome.rc == 0 && ["start", "monitor"].contains(&&*action.operation);
+        if is_running
+            && action.class == "ocf"
+            && !action.mark.is_empty()
+            && let Some(keeper) = systemd::keeper(&self.config, action)
+        {
+            // If this fails, the next monitor tries it again.
+            let _ = keeper.run().await;
+        }
         outcome
     }
 
@@ -274,7 +284,7 @@ impl Runner {
                 Program::new(path).arg(argument)
             }
             Agent::Systemd(unit) => {
-                systemd::program(&self.config.systemctl, action, unit).ok_or_else(unsupported)?
+                systemd::program(&self.config, action, unit).ok_or_else(unsupported)?
             }
         };
         let mut program = self.prepare(action, program);
@@ -380,7 +390,10 @@ fn outcome_of(action: &Action, agent: &Agent, done: Finished) -> Outcome {
     let (status, rc, reason) = match done.end {
         End::Exited(exit) => {
             let (rc, reason) = interpret(action, agent, exit, &stdout, &stderr);
-            (Status::Done, rc, reason)
+            match agent {
+                Agent::Systemd(_) => (Status::Done, rc, systemd::with_cause(reason, &stdout)),
+                _ => (Status::Done, rc, reason),
+            }
         }
         End::Signalled(signal) => {
             let reason = format!("{} was killed by signal {signal}", describe(action));

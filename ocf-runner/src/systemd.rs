@@ -1,8 +1,21 @@
 //! Runs operations on systemd units through `systemctl` (which talks to systemd over D-Bus and waits for the job).
 
-use crate::{action::Action, codes::OcfCode};
+mod journal;
+
+pub(crate) use journal::with_cause;
+
+use crate::{
+    Config,
+    action::Action,
+    codes::OcfCode,
+    environment,
+    programs::{self, KnownProgram},
+};
 use process::Program;
-use std::{path::Path, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 /// Unit settings that last until the next boot. The directory exists if systemd is the running init (`sd_booted`(3)).
 const RUNTIME_UNITS: &str = "/run/systemd/system";
@@ -14,17 +27,33 @@ pub(crate) fn runs() -> bool {
 
 /// The script that runs a whole operation in one process, so that one timeout covers it and killing that process ends
 /// it.
-const OPERATE: &str = concat!(
+const OPERATE: [&str; 3] = [
     include_str!("systemd/servers.sh"),
-    include_str!("systemd.sh")
-);
+    include_str!("systemd/hang.sh"),
+    include_str!("systemd.sh"),
+];
 
 /// The timeout for an operation whose timeout is 0. An agent may take for ever then, but a unit that never becomes
 /// ready really would.
 pub(crate) const DEFAULT_LIMIT: Duration = Duration::from_secs(20);
 
+/// Returns the file by which a check tells the next stop of a unit's resource that its server hangs. The file holds the number of
+/// milliseconds after which that stop kills a server that does nothing.
+#[must_use]
+pub fn hang_note(scratch_dir: &Path, resource: &str) -> PathBuf {
+    let primitive = resource.split(':').next().unwrap_or(resource);
+    scratch_dir.join(format!("{primitive}.hangs"))
+}
+
+/// The script is an argument of the shell, so an init script that looks for its server with `pgrep -f` would find the words of its
+/// comments.
+fn script() -> String {
+    let lines = OPERATE.iter().flat_map(|file| file.lines());
+    Vec::from_iter(lines.filter(|line| !line.trim_start().starts_with('#'))).join("\n")
+}
+
 /// The command for an operation; `None` if units have no such operation.
-pub(crate) fn program(systemctl: &Path, action: &Action, unit: &str) -> Option<Program> {
+pub(crate) fn program(config: &Config, action: &Action, unit: &str) -> Option<Program> {
     let operation = action.operation.as_str();
     let verb = match operation {
         "start" | "stop" => operation,
@@ -38,13 +67,35 @@ pub(crate) fn program(systemctl: &Path, action: &Action, unit: &str) -> Option<P
         0 => DEFAULT_LIMIT.as_millis(),
         ms => ms.into(),
     };
+    let (systemctl, scratch_dir) = (&config.systemctl, config.scratch_dir.as_deref());
+    let note = scratch_dir.map(|dir| hang_note(dir, &action.resource));
     Some(match systemctl.exists() {
         true => Program::new("/bin/sh")
-            .args(["-c", OPERATE])
+            .args(["-c", &script()])
             .arg(systemctl)
-            .args([verb, unit, &timeout_ms.to_string()]),
+            .args([verb, unit, &timeout_ms.to_string()])
+            .arg(note.unwrap_or_default())
+            .env("stand_ins", programs::stand_ins()),
         // Running it fails with an error that names the missing program.
         false => Program::new(systemctl),
+    })
+}
+
+/// The command that keeps the unit which an action's agent needs until the cluster has stopped, unless that is settled already.
+pub(crate) fn keeper(config: &Config, action: &Action) -> Option<Program> {
+    let unit = KnownProgram::named(&action.kind).needed_unit()?;
+    let drop_ins = Path::new(RUNTIME_UNITS).join(format!("{unit}.d"));
+    let is_settled =
+        ["50-systole.conf", "50-systole-needed.conf"].map(|it| drop_ins.join(it).exists());
+    (runs() && config.systemctl.exists() && !is_settled.contains(&true)).then(|| {
+        let variables = environment::common(config).into_iter();
+        let shell = Program::new("/bin/sh").clear_env();
+        variables
+            .fold(shell, |shell, (name, value)| shell.env(name, value))
+            .args(["-c", &script()])
+            .arg(&config.systemctl)
+            .args(["keep", unit])
+            .deadline(DEFAULT_LIMIT)
     })
 }
 

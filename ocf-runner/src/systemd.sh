@@ -1,8 +1,10 @@
-# Runs one operation on a systemd unit: $0 systemctl, $1 start|stop|reload|monitor|adopt, $2 the unit, $3 the timeout in ms.
+# Runs one operation on a systemd unit: $0 systemctl, $1 start|stop|reload|monitor|adopt|keep, $2 the unit, $3 the timeout in ms,
+# $4 the file in which a check notes that the server hangs.
 # The caller's timeout ends it. The last line on standard error is shown to users as the reason.
 export LC_ALL=C
-verb=$1 unit=$2 timeout_ms=$3
+verb=$1 unit=$2 timeout_ms=$3 hang_note=$4
 drop_in=/run/systemd/system/$unit.d/50-systole.conf
+needed_drop_in=/run/systemd/system/$unit.d/50-systole-needed.conf
 
 # Calls systemctl until systemd answers; the result is in $said and $code. While systemd re-executes itself (on every
 # upgrade of its package), connections are lost, which says nothing about the unit.
@@ -26,7 +28,7 @@ ask() {
 look() {
 	ask show --property=LoadState,ActiveState,Type,Result,ExecMainStatus,DropInPaths,NeedDaemonReload,Job \
 		--property=ControlGroup,KillMode,ExecMainPID,ConsistsOf,BoundBy,TriggeredBy,Triggers,Requires,Wants,BindsTo \
-		--property=MainPID,RemainAfterExit,SourcePath,SendSIGKILL -- "${1:-$unit}"
+		--property=Id,MainPID,RemainAfterExit,SourcePath,SendSIGKILL -- "${1:-$unit}"
 }
 
 # Sets $value to the property $1 of the last answer.
@@ -239,6 +241,19 @@ job() {
 	done
 }
 
+# Prints what the processes of the unit $1 have logged during this operation and the $2 seconds before it.
+quote_journal() {
+	inspect $$
+	timeout 2 journalctl --quiet --no-pager --output=cat --lines=40 --since="-$((($(ticks) - born) / 100 + 1 + $2))s" \
+		"_SYSTEMD_UNIT=$1" 2>/dev/null | sed 's/^/Journal=/'
+}
+
+# The same for the unit of the last answer, which may have been named by an alias.
+quote_own_journal() {
+	property Id
+	quote_journal "${value:-$unit}" "$1"
+}
+
 fail() {
 	[ -z "$said" ] || echo "${said%%"$line"See *}" >&2
 	exit "$code"
@@ -256,17 +271,22 @@ monitor|adopt)
 	if [ -n "$lost" ]; then
 		echo Lost=yes
 		echo "$lost" >&2
+		quote_journal "$lost_unit" 30
+	elif is ActiveState deactivating; then
+		quote_own_journal 30
 	elif ! is_down; then
 		[ "$1" = monitor ] || adopt
 	elif has_processes; then
 		echo "Left=$left"
 		echo "its processes still run: $left" >&2
+	elif is ActiveState failed || is_resource "$unit"; then
+		quote_own_journal 30
 	fi ;;
 start)
 	protect
 	renew yes
 	job start
-	[ "$code" = 0 ] || fail
+	[ "$code" = 0 ] || { (look; quote_own_journal 0) 2>/dev/null; fail; }
 	# Only now has systemd loaded the units that this one pulls in, with their order.
 	before=$settings
 	protect
@@ -277,7 +297,7 @@ start)
 	*Type=simple*|*Type=exec*|*Type=idle*) sleep 0.5; settle ;;
 	esac
 	judge_calmly
-	[ -z "$lost" ] || { echo "the unit has started without a server: $lost" >&2; exit 1; }
+	[ -z "$lost" ] || { echo "the unit has started without a server: $lost" >&2; quote_journal "$lost_unit" 0; exit 1; }
 	case $said in
 	*ActiveState=inactive*Type=oneshot*|*Type=oneshot*ActiveState=inactive*)
 		echo 'the unit has finished and exited; as a resource it needs RemainAfterExit=yes' >&2 ;;
@@ -285,22 +305,25 @@ start)
 		echo "the unit ended as soon as it was started: $(state)" >&2 ;;
 	*) exit 0 ;;
 	esac
+	quote_own_journal 0
 	exit 1 ;;
 stop)
-	rm -f "$drop_in"
+	rm -f "$drop_in" "$needed_drop_in"
 	# While systemd is stopping the cluster, it holds back the stop of a unit that it knows as the cluster's. Only then
 	# is a reload worth its time, which is seconds on a small machine. That may also begin just after this look.
-	is_closed=false
+	is_closed=false helpers=
+	trap 'kill $helpers 2>/dev/null' EXIT
 	if cluster_ends; then
 		! make_way || is_closed=true
 	else
 		(while sleep 1 && kill -0 $$; do cluster_ends && { make_way; exit; }; done) >/dev/null 2>&1 &
-		trap 'kill $! 2>/dev/null' EXIT
+		helpers=$!
 	fi
 	find_triggers
 	# This brings the records up to date. A unit that has lost its server keeps its record, so its next start must bring one back.
 	judge
 	[ -n "$lost" ] && [ "$lost_unit" = "$unit" ] && [ "$evidence" = proven ] && expects_server=true || expects_server=false
+	watch_for_hang
 	while :; do
 		close $triggers
 		if $is_closed; then close "$unit"; else job stop; fi
@@ -321,6 +344,13 @@ stop)
 		# Somebody started it again.
 		sleep 0.2
 	done ;;
+keep)
+	# An agent needs this unit for its stop. An order in the cluster's own unit would not do: if the needed unit is a resource, its
+	# stop during a shutdown would wait for the cluster, and the cluster for that stop.
+	settings="[Unit]${line}Before=systole.service"
+	! follows_cluster || settings=
+	(umask 022; mkdir -p "${needed_drop_in%/*}" && echo "$settings" >"$needed_drop_in") || exit 1
+	(flock -w 60 9 && ask daemon-reload) 9</run/systemd/system >/dev/null 2>&1 & ;;
 *)
 	ask "$1" -- "$unit"
 	[ "$code" = 0 ] || fail ;;

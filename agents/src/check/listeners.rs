@@ -1,17 +1,12 @@
 //! Ends the processes of a web server or proxy that hangs. Its own stop would wait for minutes, or leave workers behind that keep the port.
 
 use crate::{
-    listening::LISTENS,
     programs::{self, signal},
+    sockets::{self, Protocol},
 };
 use process::remains::Process;
 use rustix::process::Signal;
-use std::{
-    collections::BTreeSet,
-    fs,
-    path::PathBuf,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 /// Asks the processes with this name that listen on a port to end, and kills those that have not within `patience`.
 pub(super) fn end(name: &str, port: u16, patience: Duration) {
@@ -35,36 +30,11 @@ fn is_same_server(one: &str, other: &str) -> bool {
 }
 
 fn find(name: &str, port: u16) -> Vec<Process> {
-    let tables = ["tcp", "tcp6"]
-        .map(|file| fs::read_to_string(format!("/proc/net/{file}")).unwrap_or_default());
-    let sockets = sockets(&tables.concat(), port);
-    let is_meant = |pid: &i32| {
-        let has_name = fs::read_to_string(format!("/proc/{pid}/comm"))
-            .is_ok_and(|it| is_same_server(it.trim_end(), name));
-        let files = || {
-            fs::read_dir(format!("/proc/{pid}/fd"))
-                .into_iter()
-                .flatten()
-                .flatten()
-        };
-        has_name
-            && files().any(|file| fs::read_link(file.path()).is_ok_and(|it| sockets.contains(&it)))
-    };
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    pids.filter(is_meant).filter_map(Process::with_id).collect()
-}
-
-/// The sockets that listen on a port, as a process's file descriptors name them.
-fn sockets(table: &str, port: u16) -> BTreeSet<PathBuf> {
-    let end = format!(":{port:04X}");
-    let socket = |line: &str| match Vec::from_iter(line.split_whitespace())[..] {
-        [_, local, _, LISTENS, _, _, _, _, _, inode, ..] if local.ends_with(&end) => {
-            Some(format!("socket:[{inode}]").into())
-        }
-        _ => None,
-    };
-    table.lines().filter_map(socket).collect()
+    let listeners = Protocol::Tcp.listeners().into_iter().flatten();
+    let own = listeners.filter(|it| it.local.port() == port);
+    let mut owners = sockets::owners(&own.map(|it| it.inode).collect());
+    owners.retain(|it| is_same_server(&sockets::name_of(*it), name));
+    owners
 }
 
 #[cfg(test)]
@@ -76,7 +46,7 @@ mod tests {
         assert!(is_same_server("httpd", "apache2") && is_same_server("httpd-prefork", "apache2"));
         assert!(!is_same_server("nginx", "apache2"));
     }
-    use std::net::TcpListener;
+    use std::{fs, net::TcpListener};
 
     #[test]
     fn a_process_is_found_only_with_both_the_name_and_the_port() {

@@ -1,6 +1,6 @@
 //! The parameters of a check.
 
-use crate::probe::Probe;
+use crate::probe::{Datagram, Probe};
 use client::values;
 use reqwest::Url;
 use std::{
@@ -12,6 +12,16 @@ use std::{
 pub const URL: &str = "url";
 /// The parameter with a TCP port to connect to.
 pub const PORT: &str = "port";
+/// The parameter with a UDP port whose queue must be read.
+pub const UDP_PORT: &str = "udp_port";
+/// The parameter with the UDP port of a name server.
+pub const DNS_PORT: &str = "dns_port";
+/// The parameters that say what a service's check asks. It has one of them.
+pub const QUESTIONS: &[&str] = &[URL, PORT, UDP_PORT, DNS_PORT, COMMAND];
+/// The parameter with the time between the attempts on a port while the kernel shows no sign of trouble.
+pub const CALM_INTERVAL: &str = "calm_interval";
+/// The parameter with the time after which the stop of a unit that has failed the check kills a server that does nothing.
+pub const KILL_AFTER: &str = "kill_after";
 /// The parameter with a shell command to run.
 pub const COMMAND: &str = "command";
 /// The parameter with the user for the command.
@@ -60,6 +70,8 @@ pub struct Settings {
     pub(super) retry_after: Option<Duration>,
     pub(super) every: Option<Duration>,
     pub(super) hold_off: Duration,
+    pub(super) calm_interval: Option<Duration>,
+    pub(super) kill_after: Option<Duration>,
 }
 
 impl Settings {
@@ -88,6 +100,8 @@ impl Settings {
             retry_after: optional(RETRY_AFTER)?,
             every: optional(EVERY)?,
             hold_off: optional(HOLD_OFF)?.unwrap_or_default(),
+            calm_interval: optional(CALM_INTERVAL)?,
+            kill_after: optional(KILL_AFTER)?,
         })
     }
 
@@ -131,8 +145,14 @@ fn probe<'p>(parameter: &impl Fn(&str) -> Option<&'p str>) -> Result<Probe, Stri
     let ip = parameter(IP).map(str::parse::<IpAddr>).transpose();
     let ip = ip.map_err(|_| format!("{IP}: expected an address such as 192.0.2.100"))?;
     let or_loopback = |ip: Option<IpAddr>| ip.unwrap_or(Ipv4Addr::LOCALHOST.into());
-    match [URL, PORT, COMMAND, INTERFACE].map(parameter) {
-        [Some(text), None, None, None] => {
+    let address = |name: &str, port: &str| {
+        let port = port.parse().ok().filter(|port| *port > 0);
+        let port = port.ok_or(format!("{name}: expected a number from 1 to 65535"))?;
+        Ok::<_, String>(SocketAddr::new(or_loopback(ip), port))
+    };
+    let names = QUESTIONS.iter().chain(&[INTERFACE]);
+    match Vec::from_iter(names.filter_map(|name| Some((*name, parameter(name)?))))[..] {
+        [(URL, text)] => {
             let url = Url::parse(text)
                 .ok()
                 .filter(|url| ["http", "https"].contains(&url.scheme()));
@@ -147,15 +167,20 @@ fn probe<'p>(parameter: &impl Fn(&str) -> Option<&'p str>) -> Result<Probe, Stri
             }
             Ok(Probe::of_url_at(url, ip))
         }
-        [None, Some(port), None, None] => {
-            let port = port.parse().ok().filter(|port| *port > 0);
-            let port = port.ok_or(format!("{PORT}: expected a number from 1 to 65535"))?;
-            Ok(Probe::of_port(SocketAddr::new(or_loopback(ip), port)))
-        }
-        [None, None, Some(line), None] => Ok(Probe::of_command_as(line, parameter(USER))),
-        [None, None, None, Some(name)] => Ok(Probe::of_interface(name)),
+        [(PORT, port)] => Ok(Probe::of_port(address(PORT, port)?)),
+        [(UDP_PORT, port)] => Ok(Probe::of_datagram(
+            Datagram::Empty,
+            address(UDP_PORT, port)?,
+        )),
+        [(DNS_PORT, port)] => Ok(Probe::of_datagram(
+            Datagram::DnsQuery,
+            address(DNS_PORT, port)?,
+        )),
+        [(COMMAND, line)] => Ok(Probe::of_command_as(line, parameter(USER))),
+        [(INTERFACE, name)] => Ok(Probe::of_interface(name)),
         _ => Err(format!(
-            "a check needs exactly one of the parameters {URL}, {PORT}, {COMMAND} and {INTERFACE}"
+            "a check needs exactly one of the parameters {} and {INTERFACE}",
+            QUESTIONS.join(", ")
         )),
     }
 }
@@ -194,6 +219,8 @@ mod tests {
             ("port=80 command=true", "exactly one"),
             ("url=ftp://a/", "url: "),
             ("port=0", "port: "),
+            ("udp_port=tftp", "udp_port: "),
+            ("port=53 dns_port=53", "exactly one"),
             ("port=80 ip=shop", "ip: "),
             ("port=80 failures=0", "failures: "),
             ("port=80 grace=soon", "grace: "),

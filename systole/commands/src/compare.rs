@@ -1,11 +1,13 @@
 //! `systole compare`: finds what the resources need and is missing or different on some node, before a failover does.
 
 pub(crate) mod adoption;
+mod boot;
 mod databases;
 mod durability;
 pub(crate) mod findings;
 mod inventory;
 pub(crate) mod legacy;
+pub(crate) mod listening;
 mod machine;
 mod rivals;
 mod schedule;

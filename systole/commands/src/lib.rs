@@ -37,6 +37,7 @@ mod rolling;
 mod routes;
 mod scope;
 pub mod service;
+mod slow_stops;
 mod table;
 mod task_process;
 mod tasks;

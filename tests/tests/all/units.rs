@@ -610,3 +610,105 @@ fn a_unit_is_judged_by_its_processes() {
     units.a_unit_that_groups_others_fails_with_them();
     units.the_cluster_restarts_a_lost_server_at_once();
 }
+
+/// A server that ignores SIGTERM. While `/run/work` exists, it writes to its disk, and it ends cleanly once that file is gone.
+const STUBBORN: &str = "#!/bin/sh
+trap '' TERM
+rm -f /run/hangs
+until [ -e /run/work ]; do sleep 0.5; done
+while [ -e /run/work ]; do echo >>/run/written; sleep 0.2; done
+touch /run/has-ended
+";
+
+impl Units {
+    fn home_of(&self, unit: &str) -> &'static str {
+        let runs = |node: &&str| self.is_active(node, unit);
+        NODES.into_iter().find(runs).unwrap()
+    }
+
+    fn a_failed_start_quotes_the_journal(&self) {
+        self.install("typo", "[Service]\nExecStartPre=/bin/sh -c 'echo cannot log in with password=sesame; echo bye; sleep 0.3; exit 1'\nExecStart=/bin/true\n");
+        self.0.configure(&unit("typo", "20s"));
+        self.rest();
+        for command in ["systole status", "systole explain typo"] {
+            let said = self.0.sh(NODES[0], command).text;
+            assert!(
+                said.contains("cannot log in") && !said.contains("sesame"),
+                "{said}"
+            );
+        }
+    }
+
+    fn a_check_is_advised_and_a_slow_stop_is_named(&self) {
+        let server = listener(4704);
+        self.install(
+            "port",
+            &format!("[Service]\nExecStart={server}\nExecStop=/bin/sleep 3\n"),
+        );
+        let add = "systole service add port --agent systemd:port --yes --hold 0";
+        let said = self.0.on(NODES[0], add);
+        assert!(
+            said.contains("systole service set port --check 4704"),
+            "{said}"
+        );
+        let said = self
+            .0
+            .on(NODES[0], "systole service move port --yes --hold 0");
+        assert!(said.contains("The move had to wait for port"), "{said}");
+    }
+
+    fn only_an_idle_server_is_killed_after_a_failed_check(&self) {
+        self.install_script("stubborn-server", STUBBORN);
+        self.install(
+            "stubborn",
+            "[Service]\nExecStart=/etc/init.d/stubborn-server\nTimeoutStopSec=1h\n",
+        );
+        self.0.on(NODES[0], "systole service add stubborn --agent systemd:stubborn --check 'test ! -e /run/hangs' --check-interval 200ms \
+            --meta migration-threshold=9 --yes --hold 0 && systole service set stubborn-check kill_after=1s --yes --hold 0");
+        let home = self.home_of("stubborn");
+        let exists = |file: &str| self.0.sh(home, &format!("test -e {file}")).code == Some(0);
+        self.0.on(home, "touch /run/hangs");
+        eventually("the idle server is replaced", || !exists("/run/hangs"));
+        self.rest();
+
+        self.0.on(home, "touch /run/work /run/hangs");
+        eventually("the stop has begun", || !self.is_active(home, "stubborn"));
+        // An idle server would be killed in this time.
+        sleep(Duration::from_secs(3));
+        self.0.on(home, "rm /run/work");
+        eventually("the working server ends by itself", || {
+            exists("/run/has-ended")
+        });
+        self.rest();
+    }
+
+    fn docker_outlasts_the_cluster(&self) {
+        self.install("docker", "[Service]\nExecStart=/bin/sleep infinity\n");
+        self.install_script("box", "#!/bin/sh\ncase $1 in start) touch /run/box ;; stop) rm -f /run/box ;; monitor) [ -e /run/box ] || exit 7 ;; esac\n");
+        self.everywhere("install -D /etc/init.d/box /usr/lib/ocf/resource.d/own/docker && systemctl start docker");
+        self.0
+            .configure(r#"<primitive id="box" class="ocf" provider="own" type="docker"/>"#);
+        eventually("Docker is ordered before the cluster", || {
+            let orders = NODES.map(|node| self.0.on(node, "systemctl show -p Before docker"));
+            orders.concat().contains("systole.service")
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn the_cluster_knows_the_servers_in_its_units() {
+    let test = "the servers in units";
+    let check = include_str!("../../../agents/ocf/systole/check");
+    let package = [("lib/ocf/resource.d/systole/check", check, 0o755)];
+    let Some(hosts) = executable(test).and_then(|program| Hosts::boot(test, &program, &package))
+    else {
+        return;
+    };
+    hosts.form_cluster("units");
+    let units = Units(hosts);
+    units.a_failed_start_quotes_the_journal();
+    units.docker_outlasts_the_cluster();
+    units.a_check_is_advised_and_a_slow_stop_is_named();
+    units.only_an_idle_server_is_killed_after_a_failed_check();
+}

@@ -2,6 +2,7 @@
 
 use super::{
     adoption::Server,
+    boot::{self, Owner},
     databases::Database,
     durability,
     machine::{self, Unit},
@@ -51,6 +52,9 @@ pub(super) struct Inventory {
     /// That service has data on this node's disk, and no server that is in use.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_redis_data: bool,
+    /// The check that fits a running server, if that was the question.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) fitting_check: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -320,12 +324,16 @@ impl Need {
         device.is_some_and(|device| device.starts_with(config::DRBD_DEVICES))
     }
 
-    /// The units as which distributions would start the same server. Its configuration is then a whole folder.
+    /// The units as which distributions would start the same server.
     fn rivals(&self) -> Vec<String> {
         match self.agent.starts_with("ocf:") {
             true => rivals::of(self.kind(), |name| self.parameter(name)),
             false => Vec::new(),
         }
+    }
+
+    fn has_folder(&self) -> bool {
+        self.agent.starts_with("ocf:") && rivals::WITH_FOLDER.contains(&self.kind())
     }
 
     fn action(&self) -> Action {
@@ -397,9 +405,8 @@ impl Taker {
         Inventory {
             items: self.items.into_values().collect(),
             remarks: self.remarks,
-            databases: Vec::new(),
-            server: None,
             has_redis_data: self.has_redis_data,
+            ..Inventory::default()
         }
     }
 
@@ -455,7 +462,7 @@ impl Taker {
             }
         }
         for (name, unit) in self.units(need.rivals()) {
-            self.not_enabled(&name, &unit);
+            self.not_at_boot(&name, &unit, Owner::Package);
         }
         if need.is_redis() && need.is_promotable {
             self.no_sentinel(need);
@@ -489,7 +496,7 @@ impl Taker {
         let Some(unit) = unit else {
             return;
         };
-        self.not_enabled(name, &unit);
+        self.not_at_boot(name, &unit, Owner::Cluster);
         self.in_package(need, &unit.file());
         if let Some(program) = unit.program() {
             self.path(need, Kind::Program, program, true);
@@ -523,7 +530,7 @@ impl Taker {
     fn configuration(&mut self, need: &Need, file: &Path, required: bool) {
         let is_own = |folder: &&Path| folder.starts_with("/etc") && *folder != Path::new("/etc");
         let folder = file.parent().filter(is_own);
-        match folder.filter(|_| required && !need.rivals().is_empty()) {
+        match folder.filter(|_| required && need.has_folder()) {
             Some(folder) => {
                 let name = file.display().to_string();
                 self.note(&need.id, Kind::File, &name, || machine::presence(file))
@@ -618,16 +625,9 @@ impl Taker {
             .collect()
     }
 
-    fn not_enabled(&mut self, name: &str, unit: &Unit) {
-        if unit.is_enabled() {
-            self.remarks.insert(Remark {
-                fails: false,
-                what: format!(
-                    "systemd starts {name} at every boot, even if the cluster runs it elsewhere"
-                ),
-                next: format!("systemctl disable {name}"),
-            });
-        }
+    fn not_at_boot(&mut self, name: &str, unit: &Unit, owner: Owner) {
+        let found = boot::starters(name, unit, owner, &|it| self.ask_systemd(it));
+        self.remarks.extend(found);
     }
 
     /// Names what else can start the units that have been noted.

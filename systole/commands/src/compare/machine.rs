@@ -218,7 +218,8 @@ pub(super) struct Unit(String);
 impl Unit {
     /// Returns `None` if the unit does not exist or is masked, or systemd is not running.
     pub(super) fn of(systemctl: &Path, name: &str) -> Option<Self> {
-        let wanted = "--property=LoadState,ActiveState,UnitFileState,FragmentPath,DropInPaths,ExecStart,MainPID,Restart";
+        let wanted = "--property=LoadState,ActiveState,UnitFileState,FragmentPath,DropInPaths,ExecStart,MainPID,Restart,Id,ConsistsOf,\
+                      SourcePath,TriggeredBy,Wants,Requires,WantedBy,RequiredBy,UpheldBy";
         let unit = Self(output(
             Command::new(systemctl).args(["show", wanted, "--", name]),
         ));
@@ -236,6 +237,35 @@ impl Unit {
     /// Whether this is its main process, which systemd starts again when it ends.
     pub(super) fn restarts(&self, pid: i32) -> bool {
         self.property("MainPID") == pid.to_string() && self.property("Restart") != "no"
+    }
+
+    #[cfg(test)]
+    pub(super) fn described(properties: &str) -> Self {
+        Self(properties.to_owned())
+    }
+
+    /// Its full name, even if it was asked for by an alias.
+    pub(super) fn id(&self) -> &str {
+        self.property("Id")
+    }
+
+    /// Whether one of its drop-ins lets it start only if a file of this name exists. `systemctl show` cannot print conditions.
+    pub(super) fn has_condition_on(&self, file: &str) -> bool {
+        let is_it = |line: &str| {
+            line.starts_with("ConditionPathExists=/") && line.trim_end().ends_with(file)
+        };
+        let mut drop_ins = self.property("DropInPaths").split_whitespace();
+        drop_ins.any(|path| text(Path::new(path)).is_ok_and(|it| it.lines().any(is_it)))
+    }
+
+    pub(super) fn is_init_script(&self) -> bool {
+        self.property("SourcePath").contains("/init.d/")
+    }
+
+    /// The units that a property names. systemctl quotes a name that has a backslash, and doubles that.
+    pub(super) fn names(&self, property: &str) -> Vec<String> {
+        let names = self.property(property).split_whitespace();
+        Vec::from_iter(names.map(|name| name.trim_matches('"').replace(r"\\", r"\")))
     }
 
     pub(super) fn file(&self) -> PathBuf {

@@ -1,21 +1,25 @@
 //! Names the units as which Debian, Red Hat and SUSE would start the server of a resource agent.
 
+use ocf_runner::KnownProgram;
 use std::{fs, path::Path};
+
+/// The parameters by which agents name the configuration of their server.
+const CONFIGURATION: [&str; 2] = ["config", "config_dir"];
+/// The agents whose server's configuration is a whole folder that is the same on all nodes.
+pub(super) const WITH_FOLDER: [&str; 5] = ["apache", "nginx", "pgsql", "postgresql", "redis"];
 
 /// `kind` is the type of the agent. A node has only some of the units, and one may be an alias of an earlier one.
 pub(super) fn of<'p>(kind: &str, parameter: impl Fn(&str) -> Option<&'p str>) -> Vec<String> {
+    let configuration = CONFIGURATION.into_iter().find_map(&parameter);
+    let usual = KnownProgram::named(kind).packaged_units(configuration);
+    let usual = usual.into_iter().map(str::to_owned);
     match kind {
-        "apache" => vec!["apache2".to_owned(), "httpd".to_owned()],
-        "nginx" => vec![kind.to_owned()],
         "pgsql" | "postgresql" => {
             // The PostgreSQL project's packages have a unit for each version.
             let version =
                 parameter("pgctl").and_then(|it| it.strip_prefix("/usr/pgsql-")?.split('/').next());
             let versioned = version.map(|it| format!("postgresql-{it}"));
-            ["postgresql".to_owned()]
-                .into_iter()
-                .chain(versioned)
-                .collect()
+            usual.chain(versioned).collect()
         }
         "redis" => {
             let config = parameter("config");
@@ -36,7 +40,7 @@ pub(super) fn of<'p>(kind: &str, parameter: impl Fn(&str) -> Option<&'p str>) ->
             };
             servers.flat_map(units).collect()
         }
-        _ => Vec::new(),
+        _ => usual.collect(),
     }
 }
 

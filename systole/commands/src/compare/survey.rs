@@ -4,7 +4,7 @@ use super::{
     adoption::{self, Server},
     findings::{self, Finding},
     inventory::{self, Inventory},
-    legacy,
+    legacy, listening,
 };
 use crate::{configuration as config, progress::Progress, tasks};
 use cib::Element;
@@ -160,6 +160,12 @@ pub(super) fn inventory(source: &mut Source, additions: &str) -> Result<Inventor
         return Ok(Inventory::of_configured(&document, &node));
     }
     let new = source::parse(additions, "the new resources")?;
+    if let fitting_check @ Some(_) = listening::answer(&new) {
+        return Ok(Inventory {
+            fitting_check,
+            ..Inventory::default()
+        });
+    }
     config::merge(document.child_or_insert("configuration"), &new);
     Ok(Inventory::of_new(&document, &node, &new))
 }

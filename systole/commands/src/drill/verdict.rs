@@ -18,6 +18,8 @@ pub(super) struct Seen {
     pub(super) cluster: Observed,
     /// The longest outage of each resource that had one. `None`: there is no flight recorder to tell.
     pub(super) downtime_ms: Option<BTreeMap<String, i64>>,
+    /// What to say of each resource whose stop was slow.
+    pub(super) slow_stops: BTreeMap<String, String>,
     pub(super) probes: Vec<Measured>,
     /// The probes that got no answer in the placement `during`, and `after`, each with its error.
     pub(super) silent_during: Vec<(String, String)>,
@@ -135,6 +137,9 @@ fn resource(
     let mut summary = places.join(" -> ");
     if let Some(ms) = down_ms {
         summary += &format!("; down for up to {}", span(ms));
+    }
+    if let Some(took) = seen.slow_stops.get(name) {
+        summary += &format!("; {took}");
     }
     if during != predicted {
         summary += &format!("; predicted: {predicted}");

@@ -11,6 +11,7 @@ use crate::{
     parts::{IDLE_LOOKS, PAUSE},
     progress::Progress,
     scope::Scope,
+    slow_stops,
 };
 use cib::Element;
 use client::{
@@ -125,6 +126,10 @@ impl<'d> Watch<'d> {
             self.seen.troubles.push(text.to_owned());
         }
         self.seen.cluster.during = self.placement.clone();
+        if let Ok(document) = source.document() {
+            let view = View::of(&document, time::now_s());
+            self.seen.slow_stops = slow_stops::since(&self.forecast.before, &view);
+        }
         drop(progress);
         if !self.is_cut_short() {
             self.seen.silent_during = self.verify(source, until, &self.forecast.during);

@@ -1,7 +1,7 @@
 //! `systole service add`: makes a configuration, shows it, checks it, applies it, and waits until the service runs.
 
 use super::{
-    agents, copies,
+    agents, check, copies,
     list::Service,
     outline, outlook, repetition, routes,
     settings::{self, PARAMETERS},
@@ -135,6 +135,13 @@ impl Add {
         late.iter().for_each(|finding| finding.tell(report));
         findings.extend(late);
         report.set("findings", json!(findings));
+        if let Some(check) = check::fitting(&mut source, &document, &view, &name) {
+            report.line(&format!(
+                "{name} has no check, so a server that hangs would go unnoticed. This one fits the port on which it listens:\n   \
+                 -> systole service set {name} --check {check}"
+            ));
+            report.set("fitting_check", json!(check));
+        }
         Ok(exit::OK)
     }
 

@@ -5,7 +5,7 @@ use super::{
     settings::{self, PARAMETERS},
 };
 use crate::{
-    compare::survey,
+    compare::{listening, survey},
     configuration::{self as config, ADDRESS_AGENT, ROUTE_AGENT, SERVICE, TEMPLATE},
     removal,
 };
@@ -18,36 +18,34 @@ use cib::{
 };
 use clap::Args;
 use client::{Failure, source::Source, values};
-use diagnosis::checks::is_check;
+use diagnosis::checks::{self, is_check};
 use ocf_agents::check::{
     AGENT, FAILED, SERVER,
     settings::{self as agent, Settings},
 };
+use ocf_runner::KnownProgram;
+use scheduler::{base_name, view::View};
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 const INTERVAL: &str = "2s";
 /// The first pause before the other nodes are tried again, if the check has failed on all of them.
 const RETRY_AFTER: &str = "30s";
+/// How long the stop of a unit that has failed its check waits for a server that does nothing.
+const KILL_AFTER: &str = "10s";
+/// How often a port is asked while nothing suggests trouble.
+const CALM_INTERVAL: &str = "60s";
 const STOP_TIMEOUT_S: u64 = 20;
 /// The first failure restarts the server, and the second moves it.
 const FAILURES_ON_A_NODE: &str = "2";
-/// The servers that keep no data, by the types of their agents and units, with the names of their processes.
-const STATELESS: [(&str, &str); 5] = [
-    ("apache", "apache2"),
-    ("apache2", "apache2"),
-    ("haproxy", "haproxy"),
-    ("httpd", "httpd"),
-    ("nginx", "nginx"),
-];
 
 /// What the server must answer.
 #[derive(Debug, Default, Args)]
 pub(super) struct Check {
-    /// Ask the server on its node: get an http:// or https:// URL, connect to a TCP port, or run a command that must exit with 0.
-    /// If that fails, the server is restarted, and then moved.
+    /// Ask the server on its node: get an http:// or https:// URL, connect to a TCP port, try udp:PORT or dns:PORT, or run a command
+    /// that must exit with 0. If that fails, the server is restarted, and then moved.
     #[arg(long, value_name = "URL|PORT|COMMAND", value_parser = question)]
     check: Option<(&'static str, String)>,
-    /// How often to ask [default: 2s].
+    /// How often to ask [default: 2s; a TCP or UDP port only once a minute while no client waits].
     #[arg(long, value_name = "TIME", value_parser = time)]
     check_interval: Option<String>,
     /// How long an answer may take [default: 2s].
@@ -87,15 +85,30 @@ impl Check {
                 )));
             }
             create(configuration, name, &main, has_default_threshold)?;
+            if let Some((agent::PORT | agent::UDP_PORT, _)) = self.check {
+                settings::put(
+                    configuration,
+                    &id(name),
+                    PARAMETERS,
+                    agent::CALM_INTERVAL,
+                    Some(CALM_INTERVAL),
+                )?;
+            }
+        }
+        if self.check_interval.is_some() {
+            settings::put(
+                configuration,
+                &id(name),
+                PARAMETERS,
+                agent::CALM_INTERVAL,
+                None,
+            )?;
         }
         if let Some((kind, value)) = &self.check {
             if let Some(ip) = named_address(&main, value).map_err(Failure::usage)? {
                 settings::put(configuration, &id(name), PARAMETERS, agent::IP, Some(ip))?;
             }
-            for other in [agent::URL, agent::PORT, agent::COMMAND]
-                .into_iter()
-                .filter(|it| it != kind)
-            {
+            for other in agent::QUESTIONS.iter().filter(|it| *it != kind) {
                 settings::put(configuration, &id(name), PARAMETERS, other, None)?;
             }
         }
@@ -134,8 +147,8 @@ impl Check {
         let interval = interval.unwrap_or(INTERVAL).to_owned();
         // A secret URL has no bearing on the times.
         let parameter = |name: &str| match name {
-            agent::URL | agent::PORT => None,
             agent::COMMAND => Some("true"),
+            name if agent::QUESTIONS.contains(&name) => None,
             name => config::parameter(check, name),
         };
         let interval_ms = values::time_ms(&interval).map_err(Failure::usage)?;
@@ -228,6 +241,40 @@ pub(super) fn trial(
         .collect())
 }
 
+/// Returns the value of `--check` that fits a running service whose hang nothing would notice, if its server listens on a port.
+pub(super) fn fitting(
+    source: &mut Source,
+    document: &Element,
+    view: &View,
+    name: &str,
+) -> Option<String> {
+    if !checks::unchecked(document).contains(&name) {
+        return None;
+    }
+    let main = main_resource(document.child("configuration")?, name).ok()?;
+    let server = server(cloned(main).unwrap_or(main));
+    let instances = view
+        .resources
+        .iter()
+        .filter(|it| Some(base_name(&it.id)) == server.id());
+    let node = view
+        .nodes
+        .get(*instances.flat_map(|it| &it.running_on).next()?)?;
+    let address = addresses(main).next().map(|(_, ip)| ip);
+    listening::ask(
+        source,
+        &node.name,
+        (server.id()?, &outline::agent(server)),
+        address,
+    )
+}
+
+/// What a clone runs on every node.
+fn cloned(main: &Element) -> Option<&Element> {
+    main.children()
+        .find(|it| main.name() == "clone" && ["group", "primitive"].contains(&it.name()))
+}
+
 /// The outermost resource that has the server of a service.
 fn main_resource<'c>(configuration: &'c Element, name: &str) -> Result<&'c Element, Failure> {
     let id = routes::servers_of(configuration, name).unwrap_or(name);
@@ -265,22 +312,20 @@ fn create(
     main: &Element,
     has_default_threshold: bool,
 ) -> Result<(), Failure> {
-    let inner = main
-        .children()
-        .find(|it| main.name() == "clone" && ["group", "primitive"].contains(&it.name()));
+    let inner = cloned(main);
     let server = server(inner.unwrap_or(main));
     let (id, server_id) = (id(name), server.id().unwrap_or_default());
     if configuration.find_id(&id).is_some() {
         let text = format!("the check would be called '{id}', but something else has that name");
         return Err(Failure::new(client::exit::EXISTS, text));
     }
-    let program = STATELESS
-        .iter()
-        .find(|(kind, _)| server.attr("type") == Some(kind));
+    let program = KnownProgram::named(server.attr("type").unwrap_or_default()).stateless_process();
+    let is_unit = matches!(server.attr("class"), Some("systemd" | "service"));
     let parameters = [
         (agent::IP, addresses(main).next().map(|(_, ip)| ip)),
-        (agent::PROGRAM, program.map(|it| it.1)),
+        (agent::PROGRAM, program),
         (agent::RETRY_AFTER, Some(RETRY_AFTER)),
+        (agent::KILL_AFTER, is_unit.then_some(KILL_AFTER)),
     ];
     let parameters = Vec::from_iter(
         parameters
@@ -352,12 +397,15 @@ fn named_address<'m>(main: &'m Element, url: &str) -> Result<Option<&'m str>, St
 fn question(text: &str) -> Result<(&'static str, String), String> {
     let text = text.trim();
     let first = text.split_whitespace().next().unwrap_or_default();
-    let port = text
-        .strip_prefix("tcp://")
-        .unwrap_or(text)
-        .trim_start_matches(':');
+    let (port_kind, port) = match text.split_once(':') {
+        Some(("udp", port)) => (agent::UDP_PORT, port.trim_start_matches('/')),
+        Some(("dns", "" | "//")) => (agent::DNS_PORT, "53"),
+        Some(("dns", port)) => (agent::DNS_PORT, port.trim_start_matches('/')),
+        _ => (agent::PORT, text.strip_prefix("tcp://").unwrap_or(text)),
+    };
+    let port = port.trim_start_matches(':');
     let (kind, value) = match first.split_once("://") {
-        _ if port.bytes().all(|byte| byte.is_ascii_digit()) => (agent::PORT, port),
+        _ if port.bytes().all(|byte| byte.is_ascii_digit()) => (port_kind, port),
         Some((scheme, _))
             if ["http", "https"]
                 .iter()
@@ -366,7 +414,7 @@ fn question(text: &str) -> Result<(&'static str, String), String> {
             (agent::URL, text)
         }
         _ if first.contains(':') && !first.contains('=') => {
-            return Err("expected a URL such as http://localhost/health, a port such as 25 without a host, or a command".to_owned());
+            return Err("expected a URL such as http://localhost/health, a port such as 25, udp:69 or dns:53 without a host, or a command".to_owned());
         }
         _ => (agent::COMMAND, text),
     };

@@ -9,6 +9,7 @@ use crate::{
     order::{self, Manner, Order, Step},
     parts,
     report::Report,
+    slow_stops,
 };
 use cib::{Element, options::resource::TARGET_ROLE};
 use clap::Args;
@@ -214,6 +215,11 @@ impl Move {
             order.carry_out(&mut source, &self.manner, report, &[], goal)?
         {
             subject.conclude(&document, &view, goal(&view), report)?;
+            for (name, took) in slow_stops::since(&before, &view) {
+                report.line(&format!(
+                    "The move had to wait for {name}: {took}. To shorten the outage, have that server end sooner when it is stopped."
+                ));
+            }
             report.line(&self.what_remains(&from, to.as_deref()));
         }
         Ok(exit::OK)

@@ -19,7 +19,10 @@ use cib::{
 };
 use client::Failure;
 use diagnosis::checks::is_check;
-use ocf_agents::{check::settings::RETRY_AFTER, hang, redis};
+use ocf_agents::{
+    check::settings::{CALM_INTERVAL, KILL_AFTER, RETRY_AFTER},
+    hang, redis,
+};
 use std::collections::BTreeMap;
 
 /// The times that earlier releases have chosen: the type of the agent, the action, the option and its value.
@@ -30,7 +33,7 @@ const EARLIER_TIMES: [[&str; 4]; 3] = [
 ];
 
 /// Earlier releases did not set these, or a default of the cluster took their place. They may be missing.
-const ADDED: [(Kind, &str); 11] = [
+const ADDED: [(Kind, &str); 13] = [
     (Kind::Meta, FAILURE_TIMEOUT.name),
     (Kind::Meta, MIGRATION_THRESHOLD.name),
     (Kind::Meta, MOVE_AFTER_FAILURES.name),
@@ -38,6 +41,8 @@ const ADDED: [(Kind, &str); 11] = [
     (Kind::Parameter, hang::TIMEOUT),
     (Kind::Parameter, CORRECTS_UDP),
     (Kind::Parameter, LIFETIME),
+    (Kind::Parameter, CALM_INTERVAL),
+    (Kind::Parameter, KILL_AFTER),
     (Kind::Parameter, REFUSES),
     (Kind::Parameter, RESETS),
     (Kind::Parameter, RETRY_AFTER),
