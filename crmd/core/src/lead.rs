@@ -159,7 +159,9 @@ impl Lead<'_> {
             } else {
                 "it leads but hears no majority"
             };
-            self.local.handed_over.ask(facts, &voters, why, out);
+            self.local
+                .handed_over
+                .ask(facts.roster(), &voters, why, out);
         }
     }
 
@@ -218,7 +220,7 @@ impl Lead<'_> {
             )
         };
         let (facts, out) = (&self.local.facts, &mut self.local.out);
-        self.local.handed_over.ask(facts, &to, why, out);
+        self.local.handed_over.ask(facts.roster(), &to, why, out);
     }
 
     /// Whether this member hears a living one that a node does not hear. As the coordinator, that node would fence it.
@@ -305,7 +307,7 @@ impl Lead<'_> {
                     .flatten()
                 {
                     Some(refusal) => self.reply(&origin, refusal),
-                    None => match self.local.facts.read(&request).filter(|_| is_remote) {
+                    None => match self.local.read(&request).filter(|_| is_remote) {
                         // It is not remembered like the answer to a change, because it is large and may be repeated.
                         Some(response) => {
                             let response = crate::disclosure::response_for_remote(response);

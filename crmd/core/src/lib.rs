@@ -19,11 +19,9 @@ mod protocol;
 
 pub use member::{
     Identity,
-    cycle::{
-        transition::{UNCOUNTED, agent_action, fail_offset},
-        what_if,
-    },
+    cycle::transition::{UNCOUNTED, agent_action, fail_offset},
     fencing::pauses,
+    isolation::what_if,
     log::state,
     reports::{alerts, metrics},
 };
@@ -38,8 +36,9 @@ use protocol::{attributes, cause};
 
 // Short paths: every module is reached as `crate::NAME`, whichever layer it is in.
 use member::{
-    cycle::{document, executor, history, status, transition},
+    cycle::{executor, transition},
     isolation::recovery_without_fencing,
     log::{evaluate, recent},
     peers::membership,
+    status::{self, document, history},
 };

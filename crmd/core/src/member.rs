@@ -5,41 +5,42 @@ mod compat;
 pub(crate) mod cycle;
 mod facts;
 pub(crate) mod fencing;
+pub(crate) mod findings;
 #[cfg(test)]
 mod fixture;
 pub(crate) mod holds;
+mod identity;
 pub(crate) mod isolation;
 pub(crate) mod log;
 mod outbox;
 pub(crate) mod peers;
-mod permits;
+mod quarantine;
 pub(crate) mod quorum;
 pub(crate) mod reports;
+pub(crate) mod requests;
+pub(crate) mod status;
 mod steps;
 pub(crate) mod view_change;
 
 use crate::{
     attributes::Attribute,
     command::{RunId, Severity},
-    entry::Member,
-    ids::{Incarnation, Life, NodeName, Now, Term},
+    ids::{Life, NodeName, Now, Term},
     invariant::Checked,
     journal::JournalRecord,
     message::{NodeStatus, Order, OrderKind},
     settings::Settings,
+    status::StatusUpdate,
     v2::{Command, Message},
     view::MemberView,
 };
 use cib::Element;
-use cycle::{
-    free_addresses::FreeAddresses, showing::Showing, status::StatusUpdate, unseen::ProbeTimer,
-};
+use cycle::{free_addresses::FreeAddresses, showing::Showing, unseen::ProbeTimer};
 use fencing::{
     backoff::Backoff, boots::Boots, devices::Devices, fence_times::Stopwatch,
     own_orders::OwnOrders, power::Power, reboots::PowerOns, watchdog::Watchdog, wiring::Wiring,
 };
 use isolation::{no_quorum::Isolated, recovery_without_fencing::NoQuorumForecast};
-use log::{dampening::Dampened, quarantine::Quarantine, requests::Requests};
 use peers::{
     addresses::Greetings,
     hand_over::HandOver,
@@ -47,46 +48,19 @@ use peers::{
     membership::{Event, Reach},
     starting::Startup,
 };
+use quarantine::Quarantine;
 use reports::{alerts::Alerts, concerns::Concerns, metrics::Counters};
+use requests::{Requests, dampening::Dampened};
 use scheduler::Options;
 use std::collections::BTreeMap;
 use view_change::decide::ViewChange;
 
-pub(crate) use facts::Facts;
+pub(crate) use facts::{Facts, permits::Restraint};
+pub use identity::Identity;
 pub(crate) use outbox::Outbox;
-pub(crate) use permits::Restraint;
 
 /// Number of records after which the journal is rewritten.
 const JOURNAL_RECORDS: usize = 5_000;
-
-/// The identity of this node when its daemon starts.
-#[derive(Clone, Debug)]
-pub struct Identity {
-    /// Its name.
-    pub node: NodeName,
-    /// The current boot of the host.
-    pub life: Life,
-    /// The current run of the daemon.
-    pub incarnation: Incarnation,
-    /// Program version, for people.
-    pub version: String,
-    /// This node's member entry according to its own file. The first leader of a new cluster adds itself to the empty
-    /// log with it.
-    pub member: Member,
-}
-
-impl Identity {
-    /// Whether this is a remote node.
-    pub(crate) fn is_remote(&self) -> bool {
-        cib::remote::is_id(self.member.raft_id)
-    }
-
-    /// A number that differs between boots, even if a restored disk gives them the same life number.
-    pub(crate) fn boot_digest(&self) -> u32 {
-        let mix = |sum: u32, byte| sum.wrapping_mul(257).wrapping_add(u32::from(byte));
-        self.life.id.bytes().fold(0, mix)
-    }
-}
 
 /// This node as a member of the cluster: the facts, the parts that act on them, and their outbox. It passes what one
 /// part returns to the next.
@@ -371,7 +345,7 @@ impl Local {
                 .fence_times
                 .latest_ms(&self.facts.devices, name),
             slack_ms: peer.map_or(0, |p| self.facts.membership.slack_ms(p)),
-            supports: self.facts.supported_by(name),
+            supports: self.facts.levels().supported_by(name),
             stalls: self.facts.membership.stalls_of(now.mono_ms, name),
             addresses: state.member.addresses.clone(),
             ports: state.member.ports,
@@ -504,7 +478,7 @@ impl Local {
         self.power.check(self.facts.me())?;
         self.isolated.check()?;
         self.requests.check()?;
-        self.greetings.check(&self.facts)?;
+        self.greetings.check(self.facts.for_addresses())?;
         self.watchdog
             .check(self.facts.ms(), self.facts.settings.watchdog_timeout_ms)?;
         self.out.check()

@@ -1,6 +1,7 @@
 //! The core of one node's daemon: routes every input to the parts that handle it and collects their commands.
 
 mod compat;
+mod progress;
 mod quarantine;
 mod remote;
 mod requests;
@@ -21,6 +22,7 @@ use crate::{
     member::{
         Identity, Local,
         peers::remote_rights,
+        reports::concerns::known_concerns,
         view_change::{pending::Pending, takeover::is_stranded},
     },
     membership::{Event, Reach},
@@ -36,9 +38,6 @@ use crate::{
 use cib::{Element, fencing::Action};
 use scheduler::Decision;
 use std::{collections::BTreeMap, ops::RangeInclusive};
-
-/// Limits the rounds in which a node's orders and messages to itself are processed at once.
-const ROUNDS: usize = 1_000;
 
 /// The core of one node's daemon: a member and, while it leads, the coordinator's state.
 #[derive(Clone, Debug)]
@@ -109,7 +108,7 @@ impl Node {
         self.due_ms = None;
         self.local.quarantine.end();
         let (facts, out) = (&self.local.facts, &mut self.local.out);
-        self.local.quarantine.report(facts, out);
+        self.local.quarantine.report(facts.for_quarantine(), out);
         self.local.trust();
         self.local.take_tolerance();
         self.local.peers_changed();
@@ -225,39 +224,6 @@ impl Node {
         self.due_ms.or_else(|| self.next_deadline())
     }
 
-    fn next_deadline(&self) -> Option<u64> {
-        let local = &self.local;
-        let first_contact_ms = local.startup.first_contact_ms(&local.facts);
-        let deadlines = [
-            Some(
-                local
-                    .facts
-                    .membership
-                    .deadline(local.facts.ms(), first_contact_ms),
-            ),
-            local.facts.executor.deadline(),
-            local.facts.carriers.deadline(local.facts.ms()),
-            local.requests.deadline(),
-            local.dampened.deadline(),
-            local
-                .isolated
-                .deadline(&local.facts, &local.view_change.takeover),
-            local.probes.deadline(&local.facts),
-            local.facts.departures_deadline(),
-            local.takeover_deadline(),
-            local.power_ons.deadline(local.facts.ms()),
-            local.facts.permits().asks_removed_until_ms(),
-            local.power.deadline(&local.facts.for_power()),
-            local.wiring.messages.deadline(),
-            local.facts.pauses().pause_deadline(),
-            local.forecast.deadline(&local.facts),
-            local.quarantine.deadline(&local.facts),
-            local.showing.deadline(),
-            self.coordinator.as_ref().and_then(|c| c.deadline(local)),
-        ];
-        deadlines.into_iter().flatten().min()
-    }
-
     fn route(&mut self, input: Input) {
         match input {
             Input::Tick => {}
@@ -286,7 +252,7 @@ impl Node {
                 if self
                     .local
                     .greetings
-                    .greeted(facts, from, daemon, member, out)
+                    .greeted(facts.for_addresses(), from, daemon, member, out)
                 {
                     self.local.facts.membership.hurry(self.local.facts.ms());
                 }
@@ -459,8 +425,8 @@ impl Node {
                 request_id,
                 request,
                 ..
-            } if self.local.facts.is_untrusted() => self.local.quarantine.repair(
-                &self.local.facts,
+            } if self.local.facts.state.is_untrusted() => self.local.quarantine.repair(
+                self.local.facts.for_quarantine(),
                 request_id,
                 &request,
                 &mut self.local.out,
@@ -541,7 +507,9 @@ impl Node {
             .stopwatch
             .time_heartbeat(&self.local.facts.roster(), from, &beat);
         let (facts, out) = (&self.local.facts, &mut self.local.out);
-        self.local.greetings.check_greeting(facts, from, &beat, out);
+        self.local
+            .greetings
+            .check_greeting(facts.for_addresses(), from, &beat, out);
         let (stamp, first_echo) = (beat.stamp.clone(), beat.echo_ms.is_none());
         let ms = self.local.facts.ms();
         self.local.facts.clocks.hear(ms, from, &beat);
@@ -673,7 +641,7 @@ impl Node {
             _ => {}
         }
         let (facts, out) = (&self.local.facts, &mut self.local.out);
-        if self.local.quarantine.report(facts, out) {
+        if self.local.quarantine.report(facts.for_quarantine(), out) {
             // Anything it proposed now would be based on a document that differs from everybody else's.
             self.quarantine_step();
         }
@@ -741,7 +709,7 @@ impl Node {
         if self.local.facts.leads.is_some_and(|led| led >= term) {
             return;
         }
-        if self.local.facts.is_untrusted() {
+        if self.local.facts.state.is_untrusted() {
             // Its copy of the configuration is not trusted: another node must lead.
             self.local.quarantine.decline(term);
             return self.local.hand_over_in_quarantine();
@@ -905,88 +873,6 @@ impl Node {
         self.mark_dirty("this node was suspended");
     }
 
-    /// Performs everything that can be done now, until nothing more follows from it.
-    fn progress(&mut self) {
-        let ms = self.local.facts.ms();
-        let first_contact_ms = self.local.startup.first_contact_ms(&self.local.facts);
-        let (facts, out) = (&mut self.local.facts, &mut self.local.out);
-        let events = facts.membership.tick(ms, first_contact_ms, out);
-        self.member_events(events);
-        // Before anything is started under a new lease.
-        self.local.keep_own_lease();
-        while let Some((intent, outcome)) = self.local.wiring.messages.take_due(ms) {
-            self.fence_done(intent, outcome);
-        }
-        self.local.fencing().expire_open_orders();
-        match self.is_remote() {
-            true => self.ask_for_briefing(),
-            false => self.local.regroup_step(),
-        }
-        self.local.watchdog_step();
-        self.local.tell_clock();
-        self.local.note_catching_up();
-        self.local.tell_supported_level();
-        self.local.tell_tolerance();
-        self.local.tell_quorum();
-        self.local.tell_terms();
-        self.local.wiring_step();
-        self.local
-            .greetings
-            .step(&self.local.facts, &mut self.local.out);
-        self.local.carriers_step();
-        let (facts, out) = (&mut self.local.facts, &mut self.local.out);
-        facts.executor.tick(facts.now, &mut facts.own, out);
-        self.dampened_tick();
-        self.requests_tick();
-        self.quarantine_step();
-        for _ in 0..ROUNDS {
-            let facts = &mut self.local.facts;
-            if let Some(counts) = facts.without_fencing.possible_starts.renewed(facts) {
-                facts.without_fencing.possible_starts = counts;
-            }
-            self.local.keep_own_lease();
-            self.local.sides_step();
-            let lease = self.local.facts.has_lease();
-            self.local.set_lease(lease);
-            self.local.tell_notifications();
-            match self.leading() {
-                Some(mut lead) => lead.coordinate(),
-                None => self.local.drop_old_doubts(),
-            }
-            // Not before: what was found out since must first lead to another decision.
-            self.local.tell_unseen();
-            self.local.departures_step();
-            let (facts, out) = (&self.local.facts, &mut self.local.out);
-            self.local.power.step(&facts.for_power(), out);
-            self.local.view_change_step();
-            self.local.reboots_step();
-            self.local.isolated_step();
-            self.local.forecast_no_quorum();
-            self.local.tell_unheard();
-            let coordinator = self.coordinator.as_ref();
-            self.local
-                .concerns_step(|local| coordinator.map_or_else(Vec::new, |c| c.concerns(local)));
-            if !self.publish() {
-                break;
-            }
-        }
-        self.local.beat_if_due();
-        self.local.alert_operations();
-        if self.local.facts.has_lease() {
-            let me = self.local.facts.me().clone();
-            let (facts, out) = (&self.local.facts, &mut self.local.out);
-            self.local.alerts.membership(facts, &me, true, out);
-        }
-        if std::mem::take(&mut self.local.facts.membership.has_news) {
-            self.local.showing.outdate();
-        }
-        let (facts, out) = (&self.local.facts, &mut self.local.out);
-        self.local.showing.show(facts, out);
-        self.tell_standing();
-        self.local.leave_if_done();
-        self.local.flush();
-    }
-
     /// Sends what changed here to every full member and to this node's own coordinator role. Returns whether there was
     /// anything to send.
     fn publish(&mut self) -> bool {
@@ -1081,9 +967,15 @@ impl Node {
     /// them for `ChangeVoters`. Members that have joined in this node's absence follow, once they have greeted it.
     pub fn members(&self) -> Vec<Member> {
         let names = self.local.facts.state.members.keys();
-        let members =
-            names.filter_map(|node| self.local.greetings.to_call(&self.local.facts, node));
-        let unknown = self.local.greetings.unknown_members(&self.local.facts);
+        let members = names.filter_map(|node| {
+            self.local
+                .greetings
+                .to_call(self.local.facts.for_addresses(), node)
+        });
+        let unknown = self
+            .local
+            .greetings
+            .unknown_members(self.local.facts.for_addresses());
         members.chain(unknown).cloned().collect()
     }
 
@@ -1122,7 +1014,7 @@ impl Node {
             pauses: self.local.facts.pauses().views(&self.local.facts.roster()),
             doubts: self.local.facts.current_doubts(),
             intents: self.local.facts.state.targets(),
-            concerns: self.local.facts.known_concerns(),
+            concerns: known_concerns(&self.local.facts),
             stall_tolerance_ms: self.local.facts.membership.tolerance_ms(),
             continues_without_voters: Some(self.local.facts.state.continues()),
             positions: self.local.facts.state.positions(),
@@ -1163,7 +1055,7 @@ impl Node {
     /// How many seconds this node's wall clock is ahead of the coordinator's; 0 if they agree to a few seconds.
     #[must_use]
     pub fn ahead_of_cluster_s(&self) -> i64 {
-        self.local.facts.ahead_of_cluster_s()
+        self.local.facts.dates().ahead_of_cluster_s()
     }
 
     /// Whether this node learns within moments what the cluster commits: it has a quorum, and its disk takes the log.

@@ -60,7 +60,7 @@ impl Coordinator {
         self.fencing.check(|intent| {
             log.intents.contains_key(intent) || log.fencing.iter().any(|r| r.intent == intent)
         })?;
-        let holds = !facts.is_untrusted();
+        let holds = !facts.state.is_untrusted();
         ensure(holds, "a quarantined node does not coordinate")
     }
 
@@ -176,7 +176,7 @@ impl Coordinator {
             && self.planner.rests()
             && self.work.is_idle()
             && self.fencing.is_empty()
-            && !local.facts.somebody_leaves()
+            && !local.facts.leaving().somebody_leaves()
             && !self.somebody_comes(local)
             && !local.facts.takes_over_soon()
             && local.facts.may_coordinate()

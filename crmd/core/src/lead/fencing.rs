@@ -78,7 +78,7 @@ impl Lead<'_> {
         let (facts, out) = (&self.local.facts, &mut self.local.out);
         self.local
             .handed_over
-            .ask(facts, &successors, "it is to be fenced", out);
+            .ask(facts.roster(), &successors, "it is to be fenced", out);
         (!successors.is_empty()).then_some(now_ms + HAND_OVER_MS)
     }
 
@@ -196,7 +196,12 @@ impl Lead<'_> {
             return;
         };
         let is_decided = Cause::of(intent, &order.target, &order.origin) != Cause::Request;
-        let is_guest = self.local.facts.machine_of(&order.target).is_some();
+        let is_guest = self
+            .local
+            .facts
+            .remotes()
+            .machine_of(&order.target)
+            .is_some();
         if is_guest
             && is_decided
             && order.action().fences()
@@ -489,7 +494,7 @@ impl Lead<'_> {
             intents: &facts.state.intents,
             clocks: &facts.clocks,
             wall_s: facts.now.wall_s,
-            tolerance_ms: facts.others_tolerance_ms(),
+            tolerance_ms: facts.timeouts().others_tolerance_ms(),
             proposals: &mut self.c.proposals,
             out: &mut self.local.out,
         };

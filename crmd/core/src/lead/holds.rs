@@ -14,8 +14,8 @@ use crate::{
     level::Level,
     member::{
         Facts, Local,
+        findings::Finding,
         holds::{self, Kind, Promotable, tickets},
-        reports::concerns::Finding,
     },
     status::HeldStatus,
     v2::Entry,

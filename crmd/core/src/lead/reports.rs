@@ -2,12 +2,13 @@
 
 use super::{Coordinator, fencing::postponement::Postponement, peers::tolerance};
 use crate::{
+    document::Standing,
     ids::NodeName,
     member::{
         Local,
-        cycle::document::Standing,
+        findings::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
         isolation::other_side::OtherSide,
-        reports::concerns::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding, pause_ends},
+        reports::concerns::pause_ends,
     },
     view::Waits,
 };
@@ -167,7 +168,7 @@ fn alive_after_its_end(local: &Local, node: &NodeName) -> Option<Finding> {
 
 fn left_running(local: &Local, node: &NodeName) -> Option<Finding> {
     let is_detached = local.facts.standing(node) == Standing::Detached;
-    let names = is_detached.then(|| local.facts.perhaps_renamed(node).join(", "))?;
+    let names = is_detached.then(|| local.facts.names().perhaps_renamed(node).join(", "))?;
     (!names.is_empty()).then(|| {
         let what = format!("{names} may be running on {node} under a name that was deleted after it left: not started elsewhere");
         let next = format!("start systole on {node} again, or, if it is off: stonith_admin --confirm {node}");

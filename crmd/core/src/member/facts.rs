@@ -3,18 +3,12 @@
 //! No method of [`Facts`] changes anything. Questions that belong to one topic stand in the file of that topic. A member's parts
 //! for fencing and the change of view never see the facts as a whole: `views` selects what each reads. The coordinator's parts do.
 
+pub(super) mod permits;
 mod views;
 
 use super::{
     Identity,
-    cycle::{
-        carriers::Carriers,
-        document::{self, Shown, Standing},
-        executor::Executor,
-        remotes,
-        showing::Appearance,
-        status::{HeldStatus, Others, Own, Statuses},
-    },
+    cycle::{carriers::Carriers, executor::Executor, remotes, showing::Appearance},
     fencing::{devices::Devices, evidence::Evidence, own_access::OwnAccess, pauses::PauseEnds},
     holds::Holds,
     isolation::terms::WithoutFencing,
@@ -25,7 +19,6 @@ use super::{
         membership::{BeatContent, Membership},
         raft_view::Raft,
     },
-    permits::Permits,
     view_change::{
         pending::Pending, regroup::BootGuard, reinstalled::Successors, sides::Sides,
         spared::Unmanaged, split_brain::SplitBrain, takeover::Half,
@@ -33,15 +26,19 @@ use super::{
 };
 use crate::{
     broken::{self, Breakage},
+    document::{self, Shown, Standing},
     entry::Member,
     ids::{NodeName, Now, RaftId, Term},
     invariant::{Checked, ensure},
     journal::JournalRecord,
     level::Level,
+    membership::Reach,
     message::PeerIdentity,
     settings::Settings,
+    status::{HeldStatus, Others, Own, Statuses},
 };
 use cib::Element;
+use permits::Permits;
 use scheduler::Options;
 use std::{
     borrow::Cow,
@@ -265,6 +262,19 @@ impl Facts {
         }
     }
 
+    /// The coordinator that requests go to at present.
+    pub(crate) fn whom_to_ask(&self) -> Option<(Term, NodeName)> {
+        if let Some(term) = self.leads {
+            return Some((term, self.me().clone()));
+        }
+        let obeyed = self
+            .obeyed
+            .clone()
+            .filter(|(term, _)| *term >= self.raft.term);
+        let led = self.raft.leader.clone().map(|l| (self.raft.term, l));
+        obeyed.or(led).filter(|(_, name)| name != self.me())
+    }
+
     pub(crate) fn beat_content(&self) -> BeatContent {
         // A node that must not start anything does not claim to lead: a leader that serves would give way to it.
         let until_ms = self.quorum_until().filter(|_| self.permits().may_start());
@@ -372,18 +382,18 @@ impl Facts {
                 is_remote: self.state.is_remote(name) && name != self.me(),
                 status: match standing {
                     Standing::Offline => None,
-                    Standing::Detached => self.status_of_detached(name).map(Cow::Owned),
+                    Standing::Detached => self.names().status_of_detached(name).map(Cow::Owned),
                     Standing::Online => self.status_of_online(name, standings),
                     _ => self.status_of(name).map(Cow::Borrowed),
                 }
-                .map(|status| self.by_own_clock(name, status)),
+                .map(|status| self.dates().by_own_clock(name, status)),
             })
             .collect();
         let unseen = self
             .connected
             .keys()
-            .filter_map(|node| remotes::state_of_unseen(self, node))
-            .chain(remotes::states_of_removed(self));
+            .filter_map(|node| remotes::state_of_unseen(self.remotes(), node))
+            .chain(remotes::states_of_removed(self.remotes()));
         document::assemble(&self.state.cib, &shown, unseen.collect(), dc, quorate)
     }
 
@@ -462,6 +472,26 @@ impl Facts {
         self.roster().is_witness(node)
     }
 
+    /// Whether the daemon of a node that has left in the log runs, and is admitted as soon as a majority is there.
+    pub(crate) fn awaits_quorum(&self, node: &NodeName) -> bool {
+        self.quorum().keeps_votes()
+            && !self.state.is_remote(node)
+            && self.is_present(node)
+            && !self.is_leaving(node)
+    }
+
+    /// Whether a node is leaving the cluster.
+    pub(crate) fn is_leaving(&self, node: &NodeName) -> bool {
+        self.leaving().is_leaving(node)
+    }
+
+    /// Whether a node was never heard by this daemon and its time has not run out yet.
+    pub(crate) fn may_be_booting(&self, node: &NodeName) -> bool {
+        let peer = self.membership.peer(node);
+        peer.is_some_and(|p| p.identity.is_none() && p.reach == Reach::Unknown)
+            && self.proofs().known_off(node).is_none()
+    }
+
     /// Whether this node is one of two voters, and fit to take over.
     pub(crate) fn is_one_of_pair(&self) -> bool {
         self.half().is_some_and(|half| half.with.is_empty())
@@ -484,7 +514,7 @@ impl Facts {
         }
         match self.roster().is_lost(node) {
             true if self.is_witness(node) => Standing::Offline,
-            true if self.machine_of(node).is_some() && member.is_remote() => {
+            true if self.remotes().machine_of(node).is_some() && member.is_remote() => {
                 // Stopping its machine needs no fence device, but is a fencing all the same.
                 match self.pauses().is_paused(node, cib::fencing::Action::Off) {
                     true => Standing::Held,

@@ -9,7 +9,7 @@ pub(crate) mod tickets;
 use crate::{
     generation::{AWAITING, OUTDATING, STALE_DATA},
     ids::NodeName,
-    member::reports::concerns::{Finding, LASTING_MS, finding},
+    member::findings::{Finding, LASTING_MS, finding},
 };
 use cib::{
     Element,

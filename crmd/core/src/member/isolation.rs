@@ -6,3 +6,4 @@ pub(crate) mod other_side;
 mod possible_starts;
 pub(crate) mod recovery_without_fencing;
 pub(super) mod terms;
+pub mod what_if;

@@ -1,9 +1,6 @@
-//! The replicated state, and the requests that change it.
+//! The replicated state, and how the entries of the log change it.
 
-pub(crate) mod dampening;
 pub(crate) mod evaluate;
-pub(crate) mod quarantine;
 pub(crate) mod recent;
 pub(crate) mod records;
-pub(crate) mod requests;
 pub mod state;

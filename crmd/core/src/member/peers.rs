@@ -12,5 +12,5 @@ pub(crate) mod raft_view;
 pub(crate) mod remote_rights;
 pub(crate) mod roster;
 pub(super) mod starting;
-pub(super) mod tolerance;
+pub(super) mod timeouts;
 pub(super) mod witness;

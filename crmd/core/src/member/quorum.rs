@@ -10,12 +10,10 @@
 //! asked to go on too.
 
 use crate::{
-    attributes::Attribute,
     electorate::Majority,
     ids::{Life, NodeName, RaftId},
     level::Level,
     member::{
-        Local,
         holds::{Holds, section, tickets},
         peers::{raft_view::Raft, roster::Roster},
     },
@@ -258,21 +256,6 @@ impl<'a> Quorum<'a> {
         let majority = |set: &BTreeSet<NodeName>| Majority::holds(set, is_up);
         let first = self.voter_names().into_iter().find(is_up);
         !sets.is_empty() && sets.iter().all(majority) && first.as_deref() == Some(self.roster.me())
-    }
-}
-
-impl Local {
-    /// Lets the tools know which quorum the cluster has, because its configuration need not say so.
-    pub(crate) fn tell_quorum(&mut self) {
-        let is_plain = self.facts.state.plain_majority;
-        let is_still_pair = is_plain
-            && self.facts.raft.has_started()
-            && self.facts.state.full_members().len() > 2
-            && !self.facts.quorum().keeps_votes();
-        if self.told_quorum.replace((is_plain, is_still_pair)) != Some((is_plain, is_still_pair)) {
-            self.publish(Attribute::PlainMajority(is_plain));
-            self.publish(Attribute::KeepsVotes(is_still_pair.then_some(false)));
-        }
     }
 }
 

@@ -1,6 +1,10 @@
 //! Connects the parts of a member. A part only reads the facts; what it returns is written here.
 
+mod cycle;
 mod fencing;
+mod peers;
+mod promotions;
+mod requests;
 mod sides;
 mod view_change;
 
@@ -11,7 +15,8 @@ use crate::{
     ids::{Life, NodeName},
     member::{
         Local, Restraint,
-        reports::{concerns::Finding, copies},
+        findings::Finding,
+        reports::{concerns, copies},
         view_change::split_brain::{self, OwnClaim, Rival},
     },
     membership::Membership,
@@ -57,7 +62,7 @@ impl Local {
             doubts_own_log: facts.permits().has(Restraint::DoubtsOwnLog),
             down_by_word_only: facts.permits().down_by_word_only(),
         };
-        let is_replaced = self.greetings.is_replaced(facts, from);
+        let is_replaced = self.greetings.is_replaced(facts.for_addresses(), from);
         let ended_life = if is_replaced { 0 } else { ended_life };
         match facts
             .split_brain
@@ -143,7 +148,8 @@ impl Local {
             // The end of an earlier life, which may just have been read in the log, says nothing about this one.
             self.facts.membership.expect_anew(self.facts.ms(), node);
         }
-        self.startup.note_admission(&self.facts, node, life);
+        self.startup
+            .note_admission(self.facts.roster(), &self.facts.raft, node, life);
         self.rehearse_if_affected();
     }
 
@@ -163,7 +169,9 @@ impl Local {
     /// Gives absent members their full grace if this node becomes the coordinator while it starts: a host that refused
     /// a probe a moment ago may be about to start its daemons.
     pub(crate) fn wait_for_late_nodes(&mut self) {
-        if self.facts.roster().is_admitted() && !self.startup.was_just_admitted(&self.facts) {
+        if self.facts.roster().is_admitted()
+            && !self.startup.was_just_admitted(self.facts.timeouts())
+        {
             return;
         }
         let members = self.facts.state.members.iter();
@@ -182,7 +190,7 @@ impl Local {
         }
         if self.facts.has_lease() {
             self.isolated.end(&self.facts, &mut self.out);
-            self.settle_unseen(self.probes.due(&self.facts));
+            self.settle_unseen(self.probes.due(self.facts.unseen()));
             return;
         }
         if self.facts.permits().has(Restraint::LifeEnded) {
@@ -206,7 +214,7 @@ impl Local {
             let (facts, out) = (&mut self.facts, &mut self.out);
             facts.executor.end_starts(facts.now, &facts.state.cib, out);
         }
-        self.settle_unseen(self.facts.unseen_probes(|_| true));
+        self.settle_unseen(self.facts.unseen().probes(|_| true));
         self.isolated.take_results(&self.facts);
         for stop in self.isolated.dispatch(&self.facts) {
             let text = format!("{} on {}, without a quorum", stop.name, self.facts.me());
@@ -308,14 +316,14 @@ impl Local {
 
     /// Hands the leadership to any other voter that is up, unless none of them is better off.
     pub(crate) fn hand_over_in_quarantine(&mut self) {
-        if self.quarantine.may_repair(&self.facts) {
+        if self.quarantine.may_repair(self.facts.for_quarantine()) {
             return;
         }
         let mut others = self.facts.quorum().voter_names();
         others.retain(|n| self.facts.membership.is_up(n));
         let (facts, out) = (&self.facts, &mut self.out);
         let why = "its copy of the configuration is not trusted";
-        self.handed_over.ask(facts, &others, why, out);
+        self.handed_over.ask(facts.roster(), &others, why, out);
     }
 
     /// Reports operations that have ended on this node.
@@ -332,7 +340,7 @@ impl Local {
         }
         if self.facts.identity.is_remote() {
             // The members report what concerns the cluster.
-            let mut found = Vec::from_iter(self.facts.troubles_of_host(&self.watchdog));
+            let mut found = Vec::from_iter(concerns::troubles_of_host(&self.facts, &self.watchdog));
             found.extend(copies::concerns(
                 self.facts.me(),
                 &self.facts.own.status().attributes,
@@ -363,7 +371,7 @@ impl Local {
             .reason(&of_sides, may_run)
             .filter(|_| is_read)
             .or(reason);
-        found.extend(reason.or_else(|| self.facts.lack_of_quorum(alone)));
+        found.extend(reason.or_else(|| concerns::lack_of_quorum(&self.facts, alone)));
         if self.facts.leads.is_some() && !sides.gives_way(&of_sides) {
             found.extend(sides.concerns(&of_sides));
         }
@@ -380,12 +388,12 @@ impl Local {
         found.extend(
             coordinator.and_then(|node| self.facts.holds.stuck_under(&self.facts.state.cib, node)),
         );
-        found.extend(self.facts.pending_in_half(alone));
+        found.extend(concerns::pending_in_half(&self.facts, alone));
         found.extend(
             self.concerns
                 .lack_of_progress(&self.facts, self.out.awaited()),
         );
-        found.extend(self.facts.troubles_of_host(&self.watchdog));
+        found.extend(concerns::troubles_of_host(&self.facts, &self.watchdog));
         // Any node shows what the log blames while no coordinator can.
         let leads = self.facts.leads.is_some();
         let with_logged = leads || !self.facts.has_lease();
@@ -398,7 +406,7 @@ impl Local {
             self.facts.me(),
             &self.facts.own.status().attributes,
         ));
-        found.extend(self.greetings.waiting_addresses(&self.facts));
+        found.extend(self.greetings.waiting_addresses(self.facts.for_addresses()));
         let (facts, out) = (&self.facts, &mut self.out);
         let lasting = self.concerns.update(facts, found, &mut self.alerts, out);
         self.publish(Attribute::Concerns(lasting));
@@ -414,14 +422,15 @@ impl Local {
     pub(crate) fn tell_unseen(&mut self) {
         self.tell_arrivals();
         let has_seen_all = self.facts.executor.has_seen_all(&self.facts.own);
-        let names = self.probes.update(&self.facts, has_seen_all);
+        let names = self.probes.update(self.facts.unseen(), has_seen_all);
         self.publish(Attribute::Unseen(names));
     }
 
     /// Gives up a resource whose history an operator has just erased, if it is deleted and the cluster is told not to
     /// stop it. It may run on under another name, and would be stopped under the old one once that is allowed again.
     pub(crate) fn refreshed(&mut self, resource: &str) {
-        if !self.facts.is_configured(resource) && self.facts.leaves_deleted_alone() {
+        if !self.facts.names().is_configured(resource) && self.facts.unseen().leaves_deleted_alone()
+        {
             let (facts, out) = (&mut self.facts, &mut self.out);
             facts.executor.give_up(resource, &facts.own, out);
         }
@@ -472,7 +481,7 @@ impl Local {
 
     /// Notes by which clock an entry is dated. Call it before the entry is applied.
     pub(crate) fn date(&mut self, entry: &Entry) {
-        if let Some((dated, by_s)) = self.facts.dated_by(entry) {
+        if let Some((dated, by_s)) = self.facts.dates().dated_by(entry) {
             self.facts.clocks.correct(&self.facts.state, dated, by_s);
         }
     }

@@ -15,7 +15,7 @@ const LENGTHENED_BY: usize = 16;
 impl Node {
     /// Does what a quarantined member can do to recover.
     pub(crate) fn quarantine_step(&mut self) {
-        if !self.local.facts.is_untrusted() {
+        if !self.local.facts.state.is_untrusted() {
             return;
         }
         if self.coordinator.is_some() {

@@ -42,7 +42,7 @@ impl Node {
         {
             return self.local.out.reply(client, refusal);
         }
-        if let Some(response) = self.local.facts.read(&request) {
+        if let Some(response) = self.local.read(&request) {
             let facts = &self.local.facts;
             // An earlier coordinator does not answer these for others.
             if !self.is_remote() || facts.is_briefed && facts.state.level() < Level::FIVE {
@@ -161,7 +161,10 @@ impl Node {
         if let Request::Attribute { node, name, .. } = &request {
             self.local.dampened.forget(node, name);
         }
-        let id = self.local.requests.open(&self.local.facts, client, request);
+        let id = self
+            .local
+            .requests
+            .open(self.local.facts.roster(), client, request);
         self.carry(id);
     }
 
@@ -183,7 +186,11 @@ impl Node {
         let target = self.local.facts.whom_to_ask();
         let request_id = self.local.requests.request_id(id);
         let me = self.local.facts.me().clone();
-        let Some(request) = self.local.requests.note_sent(&self.local.facts, id) else {
+        let Some(request) =
+            self.local
+                .requests
+                .note_sent(self.local.facts.roster(), id, target.clone())
+        else {
             return;
         };
         let Some((_, name)) = target else {
@@ -193,7 +200,7 @@ impl Node {
                 out,
                 ..
             } = &mut self.local;
-            return quarantine.repair(facts, request_id, &request, out);
+            return quarantine.repair(facts.for_quarantine(), request_id, &request, out);
         };
         if name == me {
             let origin = Origin {
@@ -223,11 +230,11 @@ impl Node {
             if self.local.grants_own_attribute(id) {
                 continue;
             }
-            if self
-                .local
-                .requests
-                .asks_in_vain(&self.local.facts, id, self.local.alone_state())
-            {
+            if self.local.requests.asks_in_vain(
+                self.local.facts.for_requests(),
+                id,
+                self.local.alone_state(),
+            ) {
                 let text = format!(
                     "{} has no quorum and cannot reach a coordinator",
                     self.local.facts.me()
@@ -237,7 +244,7 @@ impl Node {
             }
             self.local
                 .requests
-                .extend_while_fencing(&self.local.facts, id);
+                .extend_while_fencing(self.local.facts.for_requests(), id);
             if self.local.requests.has_timed_out(ms, id) {
                 if broken::is(Breakage::AskersAreForgotten) {
                     self.local.requests.close(id);
@@ -257,8 +264,8 @@ impl Node {
     }
 
     pub(super) fn wants_to_leave(&mut self, client: ClientId) {
-        self.local.leavers.add(&self.local.facts, client);
-        self.local.facts.exiting |= self.local.leavers.may_go_unasked(&self.local.facts);
+        self.local.leavers.add(self.local.facts.leaving(), client);
+        self.local.facts.exiting |= self.local.may_go_unasked();
         if self.local.facts.exiting {
             return;
         }

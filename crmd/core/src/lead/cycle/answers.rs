@@ -41,7 +41,7 @@ impl Lead<'_> {
     /// block all decisions for ever (safety.md, 4).
     pub(in crate::lead) fn unanswering(&mut self) {
         let ms = self.local.facts.ms();
-        let limit_ms = self.local.facts.answer_timeout_ms();
+        let limit_ms = self.local.facts.timeouts().answer_timeout_ms();
         if broken::is(Breakage::WaitForAnswersForEver) {
             return;
         }

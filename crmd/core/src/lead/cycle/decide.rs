@@ -136,8 +136,8 @@ impl Lead<'_> {
                 .facts
                 .fence_loops()
                 .all_loop(&self.local.facts.roster(), &standings);
-        let is_needed =
-            document::has_unfencing(&cib) || remotes::any_is_unaccounted(&self.local.facts);
+        let is_needed = document::has_unfencing(&cib)
+            || remotes::any_is_unaccounted(self.local.facts.remotes());
         let mut cib = match is_futile && !is_needed {
             true => document::without_fencing(cib),
             false => cib,

@@ -405,7 +405,7 @@ impl Lead<'_> {
                 }
                 // If the resource is still configured, it was redefined: it is probed again before it starts.
                 JournalRecord::Resource { resource, xml: None } => {
-                    !self.local.facts.is_configured(resource) && self.c.orders.is_ordered(node, |k| matches!(k, OrderKind::Forget { resource: r } if r == resource))
+                    !self.local.facts.names().is_configured(resource) && self.c.orders.is_ordered(node, |k| matches!(k, OrderKind::Forget { resource: r } if r == resource))
                 }
                 // A notification of an earlier coordinator has ended.
                 JournalRecord::Attribute { name, .. } if name == NOTIFYING => false,

@@ -7,10 +7,10 @@ use crate::{
     attributes::{ANYTHING, Attribute, DoubtList, Doubts},
     broken::{self, Breakage},
     document::Standing,
+    history::without_instance,
     ids::NodeName,
     invariant::{Checked, ensure},
     member::{Facts, Local},
-    recovery_without_fencing::without_instance,
 };
 use cib::Element;
 use std::collections::BTreeSet;
@@ -105,9 +105,7 @@ impl DoubtTracker {
             names.iter().for_each(|name| self.doubt(facts, &node, name));
             // A clone runs elsewhere too, and its promotion waits for a remote node's fencing only if the last report names it.
             if facts.state.is_remote(&node) {
-                facts
-                    .cloned()
-                    .for_each(|name| self.doubt(facts, &node, name));
+                cloned(facts).for_each(|name| self.doubt(facts, &node, name));
             }
         }
     }
@@ -137,7 +135,7 @@ impl DoubtTracker {
         let is_connection = facts.connected.contains_key(name);
         let is_doubted = |node: &NodeName| {
             let doubts = self.doubts.get(node);
-            (doubts.is_some_and(|d| d.contains(name)) || facts.may_run_unseen(node, name))
+            (doubts.is_some_and(|d| d.contains(name)) || facts.unseen().may_run(node, name))
                 && !(is_connection && facts.state.is_remote(node))
         };
         let mut nodes = facts.state.members.iter().filter(|(node, member)| {
@@ -182,21 +180,9 @@ impl Facts {
         names.filter(|id| !running.contains(id)).collect()
     }
 
-    /// The primitives in clones.
-    fn cloned(&self) -> impl Iterator<Item = &str> {
-        let configuration = self.state.cib.child("configuration");
-        let resources = configuration.and_then(|it| it.child("resources"));
-        let tops = resources.into_iter().flat_map(Element::children);
-        let clones = tops.filter(|top| ["clone", "master"].contains(&top.name()));
-        let parts = clones.flat_map(Element::descendants);
-        parts
-            .filter(|it| it.name() == "primitive")
-            .filter_map(Element::id)
-    }
-
     /// How many resources may have been started on a lost node after its last report.
     pub(crate) fn unseen_starts_on(&self, node: &NodeName) -> u64 {
-        let Some(doubted) = self.doubts_of_coordinator().remove(node) else {
+        let Some(doubted) = doubts_of_coordinator(self).remove(node) else {
             return 0;
         };
         if doubted.contains(ANYTHING) {
@@ -204,12 +190,6 @@ impl Facts {
         }
         let unseen = self.running_on_none([node]).into_iter();
         unseen.filter(|name| doubted.contains(*name)).count() as u64
-    }
-
-    fn doubts_of_coordinator(&self) -> Doubts {
-        let mut doubts = Doubts::new();
-        self.told_doubts().add_to(&mut doubts);
-        doubts
     }
 
     /// The doubts of the current coordinator, as it has told them.
@@ -220,7 +200,7 @@ impl Facts {
 
     /// The resources that the current coordinator has doubts about.
     pub(crate) fn current_doubts(&self) -> Doubts {
-        let mut doubts = self.doubts_of_coordinator();
+        let mut doubts = doubts_of_coordinator(self);
         doubts
             .values_mut()
             .for_each(|names| names.retain(|name| name != ANYTHING));
@@ -264,4 +244,22 @@ impl Local {
             self.publish(Attribute::Unannounced(Vec::new()));
         }
     }
+}
+
+/// The primitives in clones.
+fn cloned(facts: &Facts) -> impl Iterator<Item = &str> {
+    let configuration = facts.state.cib.child("configuration");
+    let resources = configuration.and_then(|it| it.child("resources"));
+    let tops = resources.into_iter().flat_map(Element::children);
+    let clones = tops.filter(|top| ["clone", "master"].contains(&top.name()));
+    let parts = clones.flat_map(Element::descendants);
+    parts
+        .filter(|it| it.name() == "primitive")
+        .filter_map(Element::id)
+}
+
+fn doubts_of_coordinator(facts: &Facts) -> Doubts {
+    let mut doubts = Doubts::new();
+    facts.told_doubts().add_to(&mut doubts);
+    doubts
 }

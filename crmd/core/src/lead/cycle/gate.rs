@@ -3,9 +3,9 @@
 use crate::{
     document::Standing,
     history,
+    history::without_instance,
     ids::NodeName,
     lead::{Lead, fencing::postponement::Postponement},
-    recovery_without_fencing::without_instance,
     transition::{brings_up, is_fencing},
 };
 use cib::fencing::Action as Fence;
@@ -68,7 +68,7 @@ impl Lead<'_> {
             }
             // What may run there already may have other parameters, and a start would bring up a second instance beside it.
             let may_run = action.operation == "start"
-                && facts.may_run_unseen(&name, without_instance(resource));
+                && facts.unseen().may_run(&name, without_instance(resource));
             let is_written_off = self.c.unproven.bars_starts_on(&facts.state, &name);
             if may_run || is_written_off || self.c.proposals.is_let_go(&name) {
                 return Some(Obstacle::Node(node));
@@ -90,7 +90,7 @@ impl Lead<'_> {
     pub(super) fn machine_behind<'a>(&'a self, action: &'a Action) -> Option<&'a str> {
         let is_implied = action.kind == ActionKind::Pseudo && action.operation == "stonith";
         let guest = action.node.as_deref().filter(|_| is_implied)?;
-        let machine = self.local.facts.machine_of(guest);
+        let machine = self.local.facts.remotes().machine_of(guest);
         machine.filter(|_| self.local.facts.state.may_run_on(guest))
     }
 

@@ -80,7 +80,7 @@ impl Queries {
     pub(in crate::lead) fn owing(&self, facts: &Facts) -> impl Iterator<Item = (&NodeName, u64)> {
         let owing = self.asked_since_ms.iter();
         let owing = owing.filter(|(n, _)| facts.membership.is_up(n));
-        owing.map(|(n, ms)| (n, ms + facts.answer_timeout_ms()))
+        owing.map(|(n, ms)| (n, ms + facts.timeouts().answer_timeout_ms()))
     }
 
     /// Whether an answer belongs to an earlier query than the last one.

@@ -8,8 +8,8 @@ use super::{
 };
 use crate::{
     attributes::Attribute,
+    history::without_instance,
     lead::Lead,
-    recovery_without_fencing::without_instance,
     transition::Transition,
     view::{Awaited, Wait},
 };

@@ -23,7 +23,7 @@ impl MassLoss {
         let lost = facts.membership.peers().filter(|(name, p)| {
             // Guests are lost together with their host.
             matches!(p.reach, Reach::Lost { .. })
-                && facts.machine_of(name).is_none()
+                && facts.remotes().machine_of(name).is_none()
                 && facts
                     .state
                     .members

@@ -8,8 +8,8 @@ use crate::{
     generation::STALE_DATA,
     ids::NodeName,
     member::{
+        findings::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
         holds::{Kind, Promotable, tickets},
-        reports::concerns::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
         view_change::takeover::names,
     },
 };

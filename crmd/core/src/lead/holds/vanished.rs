@@ -8,10 +8,10 @@ use super::{histories, role, upkeep::Role};
 use crate::{
     broken::{self, Breakage},
     history,
+    history::without_instance,
     ids::NodeName,
     lead::{cycle::planner::Planner, peers::admission::SCORE},
     member::{Facts, holds::Promotable},
-    recovery_without_fencing::without_instance,
 };
 use cib::Element;
 use std::collections::{BTreeMap, BTreeSet};

@@ -559,7 +559,7 @@ impl Lead<'_> {
             Ok(action) => action,
             Err(text) => return self.reply(&origin, refused(RefusalKind::Other, text)),
         };
-        if let Some(machine) = self.local.facts.machine_of(target)
+        if let Some(machine) = self.local.facts.remotes().machine_of(target)
             && !self.local.facts.devices.any_may_serve(target)
         {
             let text = format!(

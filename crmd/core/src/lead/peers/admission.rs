@@ -6,6 +6,7 @@ use crate::{
     broken::{self, Breakage},
     command::Severity,
     confirmation::Confirmation,
+    document::Standing,
     entry::Grade,
     evaluate, history,
     ids::{Life, NodeName, RequestId},
@@ -14,12 +15,7 @@ use crate::{
         cycle::{planner::Planner, queries::Queries},
         log::proposals::Purpose,
     },
-    member::{
-        Facts, Outbox,
-        cycle::{document::Standing, remotes::is_connected},
-        fencing::watchdog,
-        holds::Kind,
-    },
+    member::{Facts, Outbox, cycle::remotes::is_connected, fencing::watchdog, holds::Kind},
     request::CibChange,
     state::MemberState,
     status::HeldStatus,
@@ -103,7 +99,7 @@ impl Admissions {
     /// Whether a remote node has answered a heartbeat since its connection began to start. A guest whose machine has just been
     /// restarted still counts as up in its old life.
     fn has_answered_connection(&mut self, facts: &Facts, node: &NodeName) -> bool {
-        if !is_connected(facts, node) {
+        if !is_connected(facts.remotes(), node) {
             self.connected.remove(node);
             return false;
         }
@@ -138,7 +134,7 @@ impl Admissions {
         }
         let members = facts.state.members.iter().filter(|(_, m)| m.is_active());
         let members: Vec<&NodeName> = members.map(|(name, _)| name).collect();
-        let unseen = members.iter().flat_map(|n| facts.unseen_on(n));
+        let unseen = members.iter().flat_map(|n| facts.unseen().on(n));
         let unseen: BTreeSet<&str> = unseen.collect();
         let known: Vec<&HeldStatus> = members.iter().filter_map(|n| facts.status_of(n)).collect();
         let is = |resource: &str, so: fn(&Element) -> bool| {

@@ -26,7 +26,7 @@ impl Lead<'_> {
         let goes_too = |other: &NodeName| {
             other != node
                 && (facts.is_leaving(other)
-                    || facts.departs(other)
+                    || facts.leaving().departs(other)
                     || self.c.work.is_granting_departure(other))
         };
         let stays = |other: &NodeName| !goes_too(other) && full_stop::is_around(facts, other);
@@ -34,7 +34,9 @@ impl Lead<'_> {
             let members = facts.state.full_members().iter();
             // One that has just stopped still counts as up for a while.
             let mut others = members.filter(|(other, m)| {
-                goes_too(other) && facts.is_present(other) && (!m.left || facts.departs(other))
+                goes_too(other)
+                    && facts.is_present(other)
+                    && (!m.left || facts.leaving().departs(other))
             });
             if let Some((other, _)) = others.next() {
                 text = format!(
@@ -63,7 +65,7 @@ impl Lead<'_> {
         let members = facts.state.full_members().iter();
         let impossible = members.filter(|(node, m)| {
             let is_around = |other: &NodeName| full_stop::is_around(facts, other);
-            facts.departs(node)
+            facts.leaving().departs(node)
                 && facts.is_leaving(node)
                 && facts.raft.may_vote(m.member.raft_id)
                 && self.is_ready(node)
@@ -92,7 +94,7 @@ pub(super) fn is_any_under_way(facts: &Facts) -> bool {
             let until_ms = facts.membership.heartbeat_ms(node) + wait_ms;
             !facts.raft.may_vote(m.member.raft_id) && facts.ms() < until_ms
         };
-        facts.departs(node) && (facts.is_present(node) || has_just_exited())
+        facts.leaving().departs(node) && (facts.is_present(node) || has_just_exited())
     })
 }
 
@@ -112,7 +114,9 @@ fn obstacle(
         .filter(|n| facts.is_witness(n) || goes_too(n));
     let keeps_votes = facts.quorum().keeps_votes();
     // A member that has given up its vote counts until it is removed, so that the voters remain most of the members.
-    let departing = members.keys().filter(|n| keeps_votes && facts.departs(n));
+    let departing = members
+        .keys()
+        .filter(|n| keeps_votes && facts.leaving().departs(n));
     facts
         .quorum()
         .voter_sets()

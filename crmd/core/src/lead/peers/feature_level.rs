@@ -14,7 +14,8 @@ impl Lead<'_> {
         if used >= own || self.c.work.has_newcomers() || is_held() {
             return;
         }
-        let lowest = |lowest: u32, node| Some(lowest.min(self.local.facts.supported_by(node)?));
+        let lowest =
+            |lowest: u32, node| Some(lowest.min(self.local.facts.levels().supported_by(node)?));
         let common = (self.local.facts.state.members.keys()).try_fold(own.number(), lowest);
         let common = common.and_then(|number| Level::try_from(number).ok());
         if let Some(level) = common.filter(|level| *level > used)

@@ -93,7 +93,7 @@ fn majority_stays(facts: &Facts) -> bool {
     let stays = |id: &RaftId| {
         let name = facts.state.name_of(*id);
         name.is_some_and(|node| {
-            !facts.is_leaving(node) && !facts.departs(node) && is_around(facts, node)
+            !facts.is_leaving(node) && !facts.leaving().departs(node) && is_around(facts, node)
         })
     };
     let mut sets = facts.raft.voters.iter();

@@ -7,10 +7,10 @@ use crate::{
     command::{ProposalId, Severity},
     electorate::Majority,
     history,
+    history::without_instance,
     ids::{NodeName, RaftId},
     lead::{Lead, log::proposals::Purpose, peers::voters},
     member::cycle::renamed,
-    recovery_without_fencing::without_instance,
     v2::Entry,
 };
 use cib::Element;
@@ -171,7 +171,7 @@ impl Lead<'_> {
         let facts = &self.local.facts;
         facts.quorum().keeps_votes()
             && facts.raft.may_vote(id)
-            && (facts.departs(name) || self.c.full_stop.awaits_removal())
+            && (facts.leaving().departs(name) || self.c.full_stop.awaits_removal())
     }
 
     /// Whether the voters besides this one are a majority only with one that has fallen silent. If that has failed, the leaving
@@ -214,7 +214,7 @@ impl Lead<'_> {
         let histories = self.local.facts.status_of(name).map(|k| k.resources.iter());
         let mut histories = histories.into_iter().flatten();
         self.is_ready(name)
-            && self.local.facts.unseen_on(name).next().is_none()
+            && self.local.facts.unseen().on(name).next().is_none()
             && self
                 .local
                 .facts

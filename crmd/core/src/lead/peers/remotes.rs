@@ -10,7 +10,7 @@ use crate::{
     member::{
         Facts,
         cycle::remotes::{is_connected, is_unseen},
-        reports::concerns::{Finding, SLOW_MS, finding},
+        findings::{Finding, SLOW_MS, finding},
     },
     message::Beat,
     state::RESOURCE_NAMES,
@@ -148,7 +148,7 @@ impl Lead<'_> {
     /// run the connection once it is admitted. A guest cannot wait, because the same transition may go on to stop its machine.
     fn is_to_be_let_go(&self, node: &NodeName) -> bool {
         let facts = &self.local.facts;
-        let is_guest = facts.machine_of(node).is_some();
+        let is_guest = facts.remotes().machine_of(node).is_some();
         let runs_any = || {
             facts
                 .status_of(node)
@@ -157,7 +157,7 @@ impl Lead<'_> {
         (is_guest || self.rests() && !self.c.somebody_comes(self.local))
             && self.c.queries.is_settled()
             && facts.state.members.get(node).is_some_and(|m| m.is_active())
-            && !is_connected(facts, node)
+            && !is_connected(facts.remotes(), node)
             && self.c.orders.numbers(|sent| sent.node == *node).is_empty()
             && match is_guest {
                 true => self.runs_nothing_managed(node) && !runs_any(),
@@ -171,7 +171,7 @@ impl Lead<'_> {
         machine: &'s str,
     ) -> impl Iterator<Item = &'s NodeName> {
         let all = self.local.facts.state.remotes().map(|(node, _)| node);
-        all.filter(move |node| self.local.facts.machine_of(node) == Some(machine))
+        all.filter(move |node| self.local.facts.remotes().machine_of(node) == Some(machine))
     }
 
     /// The guest that has to leave before its machine stops. Otherwise it would count as lost, and the machine's next boot would be
@@ -185,12 +185,12 @@ impl Lead<'_> {
         let may_connect_unseen = |guest: &NodeName| {
             let mut hosts = facts.state.full_members().keys();
             hosts.any(|host| {
-                facts.standing(host) == Standing::Online && facts.may_run_unseen(host, guest)
+                facts.standing(host) == Standing::Online && facts.unseen().may_run(host, guest)
             })
         };
         let has_to_look = |guest: &NodeName| {
             facts.standing(guest) == Standing::Online
-                && (facts.unseen_on(guest).next().is_some() || may_connect_unseen(guest))
+                && (facts.unseen().on(guest).next().is_some() || may_connect_unseen(guest))
         };
         self.guests_in(machine)
             .find(|guest| has_to_look(guest) || self.is_to_be_let_go(guest))
@@ -265,7 +265,7 @@ fn resources_on(facts: &Facts, node: &NodeName) -> BTreeSet<String> {
         .filter(|(_, h)| history::pending(h).any(is_start))
         .map(|(id, _)| id.as_str());
     let running = histories.into_iter().flat_map(|all| all.running());
-    let all = running.chain(coming).chain(facts.unseen_on(node));
+    let all = running.chain(coming).chain(facts.unseen().on(node));
     all.map(|id| scheduler::base_name(id).to_owned()).collect()
 }
 

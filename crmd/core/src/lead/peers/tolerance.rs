@@ -8,7 +8,7 @@ use crate::{
     level::Level,
     member::{
         Local,
-        reports::concerns::{Finding, LASTING_MS, finding},
+        findings::{Finding, LASTING_MS, finding},
     },
     tolerance::Tolerance,
     v2::Entry,

@@ -150,7 +150,7 @@ impl Voters {
     fn every_member(&self, facts: &Facts) -> BTreeSet<RaftId> {
         let voters = facts.state.full_members().iter().filter(|(name, m)| {
             let is_dismissed = m.left && facts.is_present(name) && *name != facts.me();
-            let gives_up = is_dismissed && facts.is_leaving(name) && facts.departs(name);
+            let gives_up = is_dismissed && facts.is_leaving(name) && facts.leaving().departs(name);
             facts.raft.may_vote(m.member.raft_id) && !gives_up
                 || facts.is_present(name) && self.may_vote(facts, name, m.is_active())
         });

@@ -4,10 +4,7 @@
 //! would only lengthen the outage. So a loss is a *stall* until another node is known to have lost nothing, or the failure timeout has
 //! passed (safety.md, 31). The failures that a loss has caused are cleared when the carrier returns.
 
-use crate::{
-    attributes::Attribute,
-    member::{Facts, Local},
-};
+use crate::{member::peers::roster::Roster, status::Statuses};
 use std::collections::BTreeSet;
 
 /// The time within which the ports of one switch go down, or come up.
@@ -44,7 +41,7 @@ struct Recovery {
 }
 
 /// What this node knows of the others.
-struct Surroundings {
+pub(crate) struct Surroundings {
     failure_timeout_ms: u64,
     /// When a node that has lost no carrier was last heard.
     unaffected_ms: Option<u64>,
@@ -54,14 +51,19 @@ struct Surroundings {
 
 /// What the executor is to do now.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Steps {
-    monitors: bool,
-    clears_failures: bool,
+pub(crate) struct Steps {
+    pub(crate) monitors: bool,
+    pub(crate) clears_failures: bool,
 }
 
 impl Carriers {
     /// Takes a report. Returns whether a carrier has returned.
-    fn note(&mut self, now_ms: u64, missing: BTreeSet<String>, has_cluster_link: bool) -> bool {
+    pub(crate) fn note(
+        &mut self,
+        now_ms: u64,
+        missing: BTreeSet<String>,
+        has_cluster_link: bool,
+    ) -> bool {
         if std::mem::replace(&mut self.is_unplugged, !has_cluster_link) && has_cluster_link {
             self.replugged_ms = Some(now_ms);
         }
@@ -105,7 +107,7 @@ impl Carriers {
         });
     }
 
-    fn step(&mut self, now_ms: u64, around: &Surroundings) -> Steps {
+    pub(crate) fn step(&mut self, now_ms: u64, around: &Surroundings) -> Steps {
         let is_over = |since_ms| since_ms + around.failure_timeout_ms <= now_ms;
         let mut steps = Steps::default();
         if let Some(loss) = &mut self.loss {
@@ -123,17 +125,22 @@ impl Carriers {
     }
 
     /// The interfaces that may be the cause of a failure now. An agent may have looked just before one of them returned.
-    fn suspects(&self) -> BTreeSet<String> {
+    pub(crate) fn suspects(&self) -> BTreeSet<String> {
         let returned = self.recovery.iter().flat_map(|it| &it.interfaces);
         let all = self.missing.iter().flatten().chain(returned);
         all.cloned().collect()
     }
 
-    fn is_stall(&self) -> bool {
+    /// Whether a carrier was lost less than the failure timeout ago.
+    pub(crate) fn has_recent_loss(&self) -> bool {
+        self.loss.is_some()
+    }
+
+    pub(crate) fn is_stall(&self) -> bool {
         self.loss.as_ref().is_some_and(|loss| loss.is_stall)
     }
 
-    fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         self.loss.is_none() && self.recovery.is_none()
     }
 
@@ -149,63 +156,20 @@ impl Carriers {
 }
 
 impl Surroundings {
-    fn of(facts: &Facts) -> Self {
-        let members = facts.state.members.iter();
+    pub(crate) fn of(roster: Roster<'_>, statuses: Statuses<'_>, has_lease: bool) -> Self {
+        let members = roster.nodes.iter();
         let mut runners = members
-            .filter(|(node, m)| *node != facts.me() && m.is_active() && !facts.is_witness(node))
+            .filter(|(node, m)| *node != roster.me() && m.is_active() && !roster.is_witness(node))
             .map(|(node, _)| node);
         let unaffected_ms = runners.clone().filter_map(|node| {
-            let (peer, status) = (facts.membership.peer(node)?, facts.status_of(node)?);
+            let (peer, status) = (roster.membership.peer(node)?, statuses.of(node)?);
             let is_current = peer.beat.as_ref()?.stamp <= status.stamp;
             (is_current && !status.published().has_lost_carrier()).then_some(peer.spoke_ms)
         });
         Self {
-            failure_timeout_ms: facts.membership.failure_timeout_ms(),
+            failure_timeout_ms: roster.membership.failure_timeout_ms(),
             unaffected_ms: unaffected_ms.max(),
-            is_whole: facts.has_lease() && runners.all(|node| facts.is_present(node)),
+            is_whole: has_lease && runners.all(|node| roster.is_present(node)),
         }
-    }
-}
-
-impl Local {
-    /// Takes a report of the interfaces without a carrier.
-    pub(crate) fn carriers_changed(&mut self, missing: BTreeSet<String>, has_cluster_link: bool) {
-        let facts = &mut self.facts;
-        let now_ms = facts.now.mono_ms;
-        if facts.carriers.note(now_ms, missing, has_cluster_link) {
-            facts.executor.monitor_link_users(now_ms);
-        }
-        self.tell_carriers();
-    }
-
-    /// Has the monitors run once a loss is no stall, and the failures cleared once a carrier is back.
-    pub(crate) fn carriers_step(&mut self) {
-        if self.facts.carriers.is_settled() {
-            return;
-        }
-        let around = Surroundings::of(&self.facts);
-        let (facts, out) = (&mut self.facts, &mut self.out);
-        let now_ms = facts.now.mono_ms;
-        let steps = facts.carriers.step(now_ms, &around);
-        if steps.clears_failures {
-            let missing = facts.carriers.suspects();
-            for resource in facts.executor.failed_for_links(&facts.own, &missing) {
-                let counts = facts.fail_counts(facts.me(), &resource);
-                facts
-                    .executor
-                    .clear_failures(&resource, &counts, &mut facts.own, out);
-            }
-        }
-        if steps.monitors || steps.clears_failures {
-            facts.executor.monitor_link_users(now_ms);
-        }
-        self.tell_carriers();
-    }
-
-    fn tell_carriers(&mut self) {
-        let facts = &mut self.facts;
-        let (suspects, is_stall) = (facts.carriers.suspects(), facts.carriers.is_stall());
-        facts.executor.set_link_trouble(suspects, is_stall);
-        self.publish(Attribute::LostCarrier(self.facts.carriers.loss.is_some()));
     }
 }

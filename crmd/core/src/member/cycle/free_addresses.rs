@@ -4,10 +4,10 @@
 //!
 //! The stop of an address gets a hint too, if the address is expected back on its node. Its agent then keeps the connections.
 
-use super::{history, transition::Transition};
+use super::transition::Transition;
 use crate::{
-    command::AgentAction, entry::Grade, ids::NodeName, journal::JournalRecord, member::Local,
-    request::RESTARTING, v2::Entry,
+    command::AgentAction, history, ids::NodeName, member::peers::roster::Roster,
+    request::RESTARTING,
 };
 use cib::{
     Element,
@@ -44,9 +44,23 @@ enum State {
     FreeSince(u64),
 }
 
+/// What the hints depend on.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Observed<'a> {
+    pub(crate) roster: Roster<'a>,
+    pub(crate) cib: &'a Element,
+    pub(crate) has_fencing: bool,
+}
+
 impl FreeAddresses {
     /// Takes note of a node's history of a resource; `None`: it was erased.
-    fn note(&mut self, now_ms: u64, node: &NodeName, resource: &str, history: Option<&Element>) {
+    pub(crate) fn note(
+        &mut self,
+        now_ms: u64,
+        node: &NodeName,
+        resource: &str,
+        history: Option<&Element>,
+    ) {
         let up_here = State::UpOn(node.clone());
         let was_up_here = self.0.get(resource).is_some_and(|it| it.state == up_here);
         let last = history.and_then(|history| history.find_id(&format!("{resource}_last_0")));
@@ -70,7 +84,7 @@ impl FreeAddresses {
         }
     }
 
-    fn note_off(&mut self, now_ms: u64, node: &NodeName) {
+    pub(crate) fn note_off(&mut self, now_ms: u64, node: &NodeName) {
         let up_there = State::UpOn(node.clone());
         let known = self.0.values_mut().filter(|it| it.state == up_there);
         known.for_each(|it| it.state = State::FreeSince(now_ms));
@@ -81,69 +95,17 @@ impl FreeAddresses {
         known
             .is_some_and(|it| matches!(it.state, State::FreeSince(ms) if now_ms < ms + FREE_FOR_MS))
     }
-}
-
-impl Local {
-    /// Takes note of the addresses that a node has started or stopped.
-    pub(crate) fn note_addresses(&mut self, node: &NodeName, changes: &[JournalRecord]) {
-        let facts = &self.facts;
-        for change in changes {
-            let JournalRecord::Resource { resource, .. } = change else {
-                continue;
-            };
-            let history = facts
-                .status_of(node)
-                .and_then(|it| it.resources.get(resource));
-            if history.is_none_or(|it| Agent::of(it).has(Capability::TakesAddressHints)) {
-                self.free_addresses
-                    .note(facts.ms(), node, resource, history);
-            }
-        }
-    }
-
-    /// Takes note of a fencing that has switched a node off. One that is only cut off, or off by a person's word, may have its addresses.
-    pub(crate) fn free_fenced_addresses(&mut self, entry: &Entry) {
-        if let Entry::FenceResult {
-            target,
-            life_number,
-            result: Ok(grade),
-            device,
-            ..
-        } = entry
-            && grade.frees_resources()
-            && *grade != Grade::Human
-            && !self.facts.devices.has_cut_off(device, *grade)
-            && let Some(status) = self.facts.status_of(target)
-            && status.stamp.life.number <= *life_number
-        {
-            self.free_addresses.note_off(self.facts.ms(), target);
-        }
-    }
-
-    /// The address that a resource is expected to bring up again on the node on which it is being stopped. A person's restart
-    /// consists of two changes, so its start is not in the transition of its stop.
-    fn returning_address(&self, transition: &Transition, stop: &Action) -> Option<String> {
-        let id = &stop.resource.as_ref()?.id;
-        let is_own = |it: &&Action| it.resource.as_ref().is_some_and(|it| it.id == *id);
-        let mut starts = transition.actions().filter(is_own);
-        let is_restart = self.facts.state.cib.attr("update-client") == Some(RESTARTING);
-        let next = starts.find(|it| it.operation == "start");
-        let next = next.or(is_restart.then_some(stop));
-        next.filter(|it| it.node == stop.node)?
-            .attributes
-            .get("ip")
-            .cloned()
-    }
 
     /// Tells the start of an address that it is free, or else which addresses can be probed with it. Tells a stop what returns.
-    pub(crate) fn add_address_hints(
+    pub(crate) fn add_hints(
         &self,
+        seen: Observed<'_>,
         transition: &Transition,
         action: &Action,
         agent: &mut AgentAction,
     ) {
         if is_of_address(action, "stop") {
-            let returning = self.returning_address(transition, action);
+            let returning = returning_address(seen.cib, transition, action);
             agent
                 .parameters
                 .extend(returning.map(|it| (RETURNING.to_owned(), it)));
@@ -153,18 +115,9 @@ impl Local {
         }
         let digest = scheduler::history::params_digest(action);
         // Without fencing, a lost node may have started it unseen.
-        let is_certain = self.facts.options.fencing
-            || !self
-                .facts
-                .state
-                .members
-                .keys()
-                .any(|n| self.facts.roster().is_lost(n));
-        if is_certain
-            && self
-                .free_addresses
-                .is_free(self.facts.ms(), &agent.resource, &digest)
-        {
+        let is_certain =
+            seen.has_fencing || !seen.roster.nodes.keys().any(|n| seen.roster.is_lost(n));
+        if is_certain && self.is_free(seen.roster.ms(), &agent.resource, &digest) {
             agent
                 .parameters
                 .insert(IS_FREE.to_owned(), "true".to_owned());
@@ -180,6 +133,21 @@ impl Local {
             agent.parameters.insert(NEXT.to_owned(), names.join(" "));
         }
     }
+}
+
+/// The address that a resource is expected to bring up again on the node on which it is being stopped. A person's restart
+/// consists of two changes, so its start is not in the transition of its stop.
+fn returning_address(cib: &Element, transition: &Transition, stop: &Action) -> Option<String> {
+    let id = &stop.resource.as_ref()?.id;
+    let is_own = |it: &&Action| it.resource.as_ref().is_some_and(|it| it.id == *id);
+    let mut starts = transition.actions().filter(is_own);
+    let is_restart = cib.attr("update-client") == Some(RESTARTING);
+    let next = starts.find(|it| it.operation == "start");
+    let next = next.or(is_restart.then_some(stop));
+    next.filter(|it| it.node == stop.node)?
+        .attributes
+        .get("ip")
+        .cloned()
 }
 
 fn starts_address(action: &Action) -> bool {

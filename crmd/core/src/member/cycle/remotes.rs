@@ -1,9 +1,25 @@
 //! What the connections say about remote nodes, and how the document shows one that has never been admitted (safety.md, 46).
 
-use super::document::{Standing, standing_marks};
-use crate::{entry::FenceRecord, history, level::Level, member::Facts, state::Replicated};
+use crate::{
+    document::{Standing, standing_marks},
+    entry::FenceRecord,
+    history,
+    ids::NodeName,
+    level::Level,
+    state::Replicated,
+    status::Statuses,
+};
 use cib::{Element, fencing::Action};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What this node knows of the remote nodes and their connections.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Remotes<'a> {
+    pub(crate) log: &'a Replicated,
+    pub(crate) statuses: Statuses<'a>,
+    /// The nodes that resources connect. Each guest node has the resource that is its machine.
+    pub(crate) connected: &'a BTreeMap<NodeName, Option<String>>,
+}
 
 /// Whether a member is a remote node that has joined, but has never been admitted. Nobody knows what runs there.
 pub(crate) fn is_unseen(log: &Replicated, node: &str) -> bool {
@@ -15,30 +31,30 @@ pub(crate) fn is_unseen(log: &Replicated, node: &str) -> bool {
 }
 
 /// The histories of a node's connection on the members that may be running it.
-fn connections<'a>(facts: &'a Facts, node: &'a str) -> impl Iterator<Item = &'a Element> {
-    let hosts = facts
-        .state
+fn connections<'a>(remotes: Remotes<'a>, node: &'a str) -> impl Iterator<Item = &'a Element> {
+    let hosts = remotes
+        .log
         .full_members()
         .iter()
         .filter(|(_, host)| host.is_active());
-    hosts.filter_map(move |(host, _)| facts.status_of(host)?.resources.get(node))
+    hosts.filter_map(move |(host, _)| remotes.statuses.of(host)?.resources.get(node))
 }
 
 /// Whether a remote node's connection runs on a member, or is being started there.
-pub(crate) fn is_connected(facts: &Facts, node: &str) -> bool {
+pub(crate) fn is_connected(remotes: Remotes<'_>, node: &str) -> bool {
     let is_coming =
         |entry: &Element| matches!(entry.attr("operation"), Some("start" | "migrate_from"));
-    connections(facts, node).any(|found| {
+    connections(remotes, node).any(|found| {
         scheduler::history::is_running(found) || history::pending(found).any(is_coming)
     })
 }
 
-impl Facts {
+impl<'a> Remotes<'a> {
     /// The resource that a guest runs in. Once that is deleted, the history of the guest's connection names it.
-    pub(crate) fn machine_of<'a>(&'a self, node: &'a str) -> Option<&'a str> {
+    pub(crate) fn machine_of(self, node: &'a str) -> Option<&'a str> {
         match self.connected.get(node) {
             Some(machine) => machine.as_deref(),
-            None if self.state.is_remote(node) => {
+            None if self.log.is_remote(node) => {
                 connections(self, node).find_map(|found| found.attr(history::MACHINE))
             }
             None => None,
@@ -48,8 +64,8 @@ impl Facts {
 
 /// The `<node_state>` of a connected node that has never been admitted, or has been removed. Without one, the scheduler has the
 /// node fenced unless its connection starts.
-pub(crate) fn state_of_unseen(facts: &Facts, node: &str) -> Option<Element> {
-    let log = &facts.state;
+pub(crate) fn state_of_unseen(remotes: Remotes<'_>, node: &str) -> Option<Element> {
+    let log = remotes.log;
     if log.members.contains_key(node) && !is_unseen(log, node) {
         return None;
     }
@@ -63,7 +79,7 @@ pub(crate) fn state_of_unseen(facts: &Facts, node: &str) -> Option<Element> {
     };
     // A start succeeds only for a node that is admitted, and a node is removed only if it runs nothing. A cluster that cannot
     // have remote nodes yet does not fence a machine for which it has never been responsible.
-    if !log.members.contains_key(node) && connections(facts, node).any(has_started)
+    if !log.members.contains_key(node) && connections(remotes, node).any(has_started)
         || log.level() < Level::FOUR
     {
         return Some(offline(node));
@@ -79,17 +95,17 @@ pub(crate) fn state_of_unseen(facts: &Facts, node: &str) -> Option<Element> {
 
 /// The states of the nodes that are no members, and whose connections are deleted but still have a history. Without one, such a
 /// node would count as online while its connection runs, and everything would wait for its probes.
-pub(crate) fn states_of_removed(facts: &Facts) -> impl Iterator<Item = Element> {
-    let hosts = facts.state.full_members().keys();
+pub(crate) fn states_of_removed(remotes: Remotes<'_>) -> impl Iterator<Item = Element> {
+    let hosts = remotes.log.full_members().keys();
     let statuses = hosts
-        .filter(|_| facts.state.remote_ids > 0)
-        .filter_map(|host| facts.status_of(host));
+        .filter(|_| remotes.log.remote_ids > 0)
+        .filter_map(|host| remotes.statuses.of(host));
     let histories = statuses.flat_map(|status| status.resources.values());
     let nodes = histories
         .filter(|found| cib::remote::is_connection(found))
         .filter_map(Element::id);
     let is_gone = |node: &&str| {
-        !facts.state.members.contains_key(*node) && !facts.connected.contains_key(*node)
+        !remotes.log.members.contains_key(*node) && !remotes.connected.contains_key(*node)
     };
     BTreeSet::from_iter(nodes.filter(is_gone))
         .into_iter()
@@ -111,13 +127,13 @@ fn offline(node: &str) -> Element {
 }
 
 /// Whether a machine that has never been admitted may be running resources, so that even the last member has a node to fence.
-pub(crate) fn any_is_unaccounted(facts: &Facts) -> bool {
-    let mut remotes = facts
+pub(crate) fn any_is_unaccounted(remotes: Remotes<'_>) -> bool {
+    let mut without_machine = remotes
         .connected
         .iter()
         .filter(|(_, machine)| machine.is_none());
-    remotes.any(|(node, _)| {
-        let is_known = facts.state.members.contains_key(node) && !is_unseen(&facts.state, node);
-        !is_known && state_of_unseen(facts, node).is_none()
+    without_machine.any(|(node, _)| {
+        let is_known = remotes.log.members.contains_key(node) && !is_unseen(remotes.log, node);
+        !is_known && state_of_unseen(remotes, node).is_none()
     })
 }

@@ -4,7 +4,10 @@
 //! for counts as running there too, and starts nowhere else.
 
 use crate::{
-    ids::NodeName, member::Facts, recovery_without_fencing::without_instance, status::HeldStatus,
+    history::without_instance,
+    ids::NodeName,
+    state::Replicated,
+    status::{HeldStatus, Statuses},
 };
 use cib::Element;
 use scheduler::history::{is_promoted, is_running};
@@ -34,7 +37,17 @@ pub(crate) fn primitive_ids(cib: &Element) -> BTreeSet<String> {
     ids.map(str::to_owned).collect()
 }
 
-impl Facts {
+/// The names of the configured resources, and what each node is known to run.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Names<'a> {
+    pub(crate) log: &'a Replicated,
+    pub(crate) statuses: Statuses<'a>,
+    /// The result of [`primitive_ids`] for the present configuration.
+    pub(crate) primitives: &'a BTreeSet<String>,
+    pub(crate) wall_s: i64,
+}
+
+impl Names<'_> {
     /// Whether a resource, or the clone's resource that it is an instance of, is in the configuration.
     pub(crate) fn is_configured(&self, resource: &str) -> bool {
         self.primitives.contains(without_instance(resource))
@@ -42,7 +55,7 @@ impl Facts {
 
     /// What a node has left running, also under the names that it may have by now.
     pub(crate) fn status_of_detached(&self, node: &NodeName) -> Option<HeldStatus> {
-        let mut status = self.state.left_running(node)?;
+        let mut status = self.log.left_running(node)?;
         for (id, history) in self.new_names(node, &status) {
             status.resources.insert(id, history);
         }
@@ -51,7 +64,7 @@ impl Facts {
 
     /// The resources that wait because they may be running on this node under a deleted name.
     pub(crate) fn perhaps_renamed(&self, node: &NodeName) -> Vec<String> {
-        let status = self.state.left_running(node).unwrap_or_default();
+        let status = self.log.left_running(node).unwrap_or_default();
         let names = self.new_names(node, &status).into_iter();
         names.map(|(id, _)| id).collect()
     }
@@ -85,7 +98,7 @@ impl Facts {
     /// instances on other nodes are no obstacle to one more.
     fn unknown_to(&self, node: &NodeName, left: &HeldStatus) -> Vec<&Element> {
         let beside = self
-            .state
+            .log
             .members
             .get(node)
             .into_iter()
@@ -106,16 +119,16 @@ impl Facts {
                     .children()
                     .any(|e| e.attr("operation") != Some("monitor"))
         };
-        let others = self.state.members.iter().filter(|(_, m)| m.is_active());
+        let others = self.log.members.iter().filter(|(_, m)| m.is_active());
         let others: Vec<&HeldStatus> = others
-            .filter_map(|(name, _)| self.status_of(name))
+            .filter_map(|(name, _)| self.statuses.of(name))
             .collect();
         let is_elsewhere = |id: &str| {
             others
                 .iter()
                 .any(|k| k.resources.get(id).is_some_and(has_run))
         };
-        let tops = resources(&self.state.cib).flat_map(Element::children);
+        let tops = resources(&self.log.cib).flat_map(Element::children);
         let all = tops.flat_map(|top| {
             let runs_once = ["primitive", "group"].contains(&top.name());
             let parts = std::iter::once(top).chain(top.descendants());
@@ -138,12 +151,8 @@ impl Facts {
         {
             return false;
         }
-        let values = scheduler::named_values(
-            &self.state.cib,
-            primitive,
-            "instance_attributes",
-            self.now.wall_s,
-        );
+        let values =
+            scheduler::named_values(&self.log.cib, primitive, "instance_attributes", self.wall_s);
         let digest = scheduler::digest::of_parameters(
             values.iter().map(|(name, value)| (&**name, &**value)),
         );

@@ -8,7 +8,8 @@ use crate::{
     command::Progress,
     document::Standing,
     ids::NodeName,
-    member::{Facts, Outbox},
+    member::{Outbox, peers::roster::Roster},
+    status::Statuses,
     v2::Command,
 };
 
@@ -57,8 +58,13 @@ impl Showing {
     }
 
     /// Has the document assembled anew, if that is due.
-    pub(crate) fn show(&mut self, facts: &Facts, out: &mut Outbox) {
-        let appearance = facts.appearance();
+    pub(crate) fn show(
+        &mut self,
+        appearance: Appearance,
+        roster: Roster<'_>,
+        statuses: Statuses<'_>,
+        out: &mut Outbox,
+    ) {
         let is_urgent = appearance.quorate != self.appearance.quorate;
         self.is_stale |= appearance != self.appearance;
         self.appearance = appearance;
@@ -69,17 +75,17 @@ impl Showing {
                 Command::Reply { .. } | Command::Transition(Progress::Over { .. })
             )
         };
-        let is_due = || facts.ms() >= self.next_ms || out.iter().any(ends);
+        let is_due = || roster.ms() >= self.next_ms || out.iter().any(ends);
         if !(is_urgent || self.is_stale && is_due()) {
             return;
         }
-        let statuses = facts.others.all().chain([facts.own.status()]);
-        let histories: usize = statuses.map(|status| status.resources.len()).sum();
-        let more_members = facts.state.members.len().saturating_sub(FEW_MEMBERS);
+        let all = statuses.others.all().chain([statuses.own]);
+        let histories: usize = all.map(|status| status.resources.len()).sum();
+        let more_members = roster.nodes.len().saturating_sub(FEW_MEMBERS);
         let least_ms = histories / HISTORIES_PER_MS;
         let wait_ms =
             least_ms.max(UNNOTICED_MS.min(THRIFT * least_ms)) + more_members * MS_PER_MEMBER;
-        (self.is_stale, self.next_ms) = (false, facts.ms() + wait_ms as u64);
+        (self.is_stale, self.next_ms) = (false, roster.ms() + wait_ms as u64);
         out.push(Command::Changed {
             configuration: false,
         });

@@ -4,19 +4,21 @@
 //! As long as they are unsettled, every other node is told: nobody may take the missing history for a stopped resource
 //! (safety.md, 8).
 
+use super::{migrations::Migrations, renamed::Names};
 use crate::{
     broken::{self, Breakage},
     command::AgentAction,
     evaluate,
+    history::without_instance,
     ids::NodeName,
-    member::Facts,
-    recovery_without_fencing::without_instance,
+    status::Own,
 };
 use cib::{
     Element,
     options::{Setting, node, resource},
     value,
 };
+use scheduler::Options;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long the coordinator has to probe for a resource before the node does it by itself. The coordinator does not
@@ -37,13 +39,14 @@ impl ProbeTimer {
     /// Returns what may run here without a history, for the others. What is being migrated here is known to them.
     ///
     /// A node that has left tells it too, because the coordinator admits it again before it can learn of that.
-    pub(crate) fn update(&mut self, facts: &Facts, has_seen_all: bool) -> BTreeSet<String> {
+    pub(crate) fn update(&mut self, here: Unseen<'_>, has_seen_all: bool) -> BTreeSet<String> {
         let names: BTreeSet<String> = match has_seen_all {
             true => BTreeSet::new(),
             false => {
-                let unseen = facts
+                let unseen = here
+                    .migrations
                     .executor
-                    .unseen(&facts.own)
+                    .unseen(here.own)
                     .into_iter()
                     .filter(|by| by.operation != "stop");
                 unseen
@@ -51,49 +54,68 @@ impl ProbeTimer {
                     .collect()
             }
         };
-        let waits = !names.is_empty() && !facts.has_left_itself();
-        self.since_ms = self.since_ms.or(Some(facts.ms())).filter(|_| waits);
+        let waits = !names.is_empty() && !here.has_left_itself();
+        self.since_ms = self
+            .since_ms
+            .or(Some(here.migrations.roster.ms()))
+            .filter(|_| waits);
         names
     }
 
     /// The probes that no coordinator orders.
-    pub(crate) fn due(&self, facts: &Facts) -> Vec<AgentAction> {
+    pub(crate) fn due(&self, here: Unseen<'_>) -> Vec<AgentAction> {
         let forgets = broken::is(Breakage::DeletedIsForgotten);
-        let Some(since_ms) = self.since_ms.filter(|_| !facts.exiting && !forgets) else {
+        let Some(since_ms) = self.since_ms.filter(|_| !here.is_exiting && !forgets) else {
             return Vec::new();
         };
-        let nobody_else = !facts.options.probes
-            || facts.is_leaving(facts.me())
-            || facts.ms() >= since_ms + COORDINATOR_PROBES_MS;
-        facts.unseen_probes(|resource| nobody_else || !facts.is_configured(resource))
+        let nobody_else = !here.options.probes
+            || here.is_leaving
+            || here.migrations.roster.ms() >= since_ms + COORDINATOR_PROBES_MS;
+        here.probes(|resource| nobody_else || !here.names.is_configured(resource))
     }
 
     /// When the coordinator has had enough time to probe.
-    pub(crate) fn deadline(&self, facts: &Facts) -> Option<u64> {
+    pub(crate) fn deadline(&self, here: Unseen<'_>) -> Option<u64> {
         let due_ms = self.since_ms? + COORDINATOR_PROBES_MS;
-        (due_ms > facts.ms()).then_some(due_ms)
+        (due_ms > here.migrations.roster.ms()).then_some(due_ms)
     }
 }
 
-impl Facts {
+/// What may run without a history, on this node and on the others.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Unseen<'a> {
+    pub(crate) migrations: Migrations<'a>,
+    pub(crate) names: Names<'a>,
+    pub(crate) own: &'a Own,
+    pub(crate) options: &'a Options,
+    /// This node has asked to leave the cluster.
+    pub(crate) is_leaving: bool,
+    pub(crate) is_exiting: bool,
+}
+
+impl<'a> Unseen<'a> {
     /// The actions that settle whether anything runs here that the histories do not show. A node that has left erased
     /// its histories: what still runs there does so with everybody's knowledge.
-    pub(crate) fn unseen(&self) -> Vec<AgentAction> {
+    pub(crate) fn actions(&self) -> Vec<AgentAction> {
         match self.has_left_itself() {
             true => Vec::new(),
-            false => self.executor.unseen(&self.own),
+            false => self.migrations.executor.unseen(self.own),
         }
     }
 
     fn has_left_itself(&self) -> bool {
-        self.state.members.get(self.me()).is_some_and(|m| m.left)
+        self.names
+            .log
+            .members
+            .get(self.migrations.roster.me())
+            .is_some_and(|m| m.left)
     }
 
     /// Whether the cluster is told not to stop deleted resources on this node.
     pub(crate) fn leaves_deleted_alone(&self) -> bool {
-        let cib = &self.state.cib;
+        let cib = &self.names.log.cib;
         let values = |parent: Option<&Element>, kind: &str| {
-            let read = |parent| scheduler::named_values(cib, parent, kind, self.now.wall_s);
+            let read = |parent| scheduler::named_values(cib, parent, kind, self.names.wall_s);
             parent.map(read).unwrap_or_default()
         };
         let says = |values: &BTreeMap<String, String>, option: &Setting| {
@@ -101,7 +123,10 @@ impl Facts {
                 .get(option.name)
                 .and_then(|text| value::boolean(text))
         };
-        let of_node = values(evaluate::listed(cib, self.me()), "instance_attributes");
+        let of_node = values(
+            evaluate::listed(cib, self.migrations.roster.me()),
+            "instance_attributes",
+        );
         let defaults = cib
             .child("configuration")
             .and_then(|c| c.child("rsc_defaults"));
@@ -115,22 +140,23 @@ impl Facts {
     }
 
     /// Whether a node has reported that this resource may run there, although no history shows that.
-    pub(crate) fn may_run_unseen(&self, node: &NodeName, resource: &str) -> bool {
-        self.unseen_on(node).any(|name| name == resource) || self.may_have_arrived(node, resource)
+    pub(crate) fn may_run(&self, node: &NodeName, resource: &str) -> bool {
+        self.on(node).any(|name| name == resource)
+            || self.migrations.may_have_arrived(node, resource)
     }
 
     /// What may run on a node without a history.
-    pub(crate) fn unseen_on(&self, node: &NodeName) -> impl Iterator<Item = &str> {
-        self.statuses().published(node).unseen()
+    pub(crate) fn on(self, node: &NodeName) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.migrations.statuses.published(node).unseen()
     }
 
     /// The probes for resources that may be running here unseen and that `concerns` names. Those being migrated here
     /// are already in the scheduler's input.
-    pub(crate) fn unseen_probes(&self, concerns: impl Fn(&str) -> bool) -> Vec<AgentAction> {
-        let mut unseen = self.unseen();
+    pub(crate) fn probes(&self, concerns: impl Fn(&str) -> bool) -> Vec<AgentAction> {
+        let mut unseen = self.actions();
         unseen.retain(|by| {
             by.operation != "stop"
-                && !self.executor.is_busy_with(&by.resource)
+                && !self.migrations.executor.is_busy_with(&by.resource)
                 && concerns(&by.resource)
         });
         unseen

@@ -1,10 +1,11 @@
-//! The narrow views of the facts that fencing and the change of view are given. This file only selects; the parts decide.
+//! The narrow views of the facts that the parts below `facts` are given. This file only selects; the parts decide.
 
 use super::Facts;
 use crate::{
     ids::NodeName,
     member::{
         Restraint,
+        cycle::{migrations::Migrations, remotes::Remotes, renamed::Names, unseen::Unseen},
         fencing::{
             access::Access,
             evidence::Proofs,
@@ -19,8 +20,13 @@ use crate::{
             sbd::Sbd,
             watchdog, wiring,
         },
-        peers::roster::Roster,
+        peers::{
+            addresses, clocks::Dates, feature_level::Levels, leaving::Leaving, roster::Roster,
+            timeouts::Timeouts,
+        },
+        quarantine,
         quorum::Quorum,
+        requests,
         view_change::{
             decide::{Gathering, Observation},
             founding, hung_disk,
@@ -75,6 +81,108 @@ impl Facts {
     /// The change of the configuration in that, if it may have been acknowledged. A coordinator acknowledges only what it has applied.
     fn change_in_doubt(&self) -> Option<&Change> {
         self.pending().filter(|_| self.leads.is_none())?.change()
+    }
+}
+
+// For the peers, the requests and the quarantine.
+impl Facts {
+    pub(crate) fn timeouts(&self) -> Timeouts<'_> {
+        Timeouts {
+            roster: self.roster(),
+            log: &self.state,
+            options: &self.options,
+        }
+    }
+
+    pub(crate) fn dates(&self) -> Dates<'_> {
+        Dates {
+            clocks: &self.clocks,
+            others: &self.others,
+            log: &self.state,
+            obeyed: self.obeyed.as_ref().map(|(_, node)| node),
+            wall_s: self.now.wall_s,
+        }
+    }
+
+    pub(crate) fn levels(&self) -> Levels<'_> {
+        Levels {
+            roster: self.roster(),
+            statuses: self.statuses(),
+            supports: self.supports,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn leaving(&self) -> Leaving<'_> {
+        Leaving {
+            roster: self.roster(),
+            statuses: self.statuses(),
+        }
+    }
+
+    pub(crate) fn for_addresses(&self) -> addresses::Observed<'_> {
+        addresses::Observed {
+            roster: self.roster(),
+            log: &self.state,
+        }
+    }
+
+    pub(crate) fn for_requests(&self) -> requests::Observed<'_> {
+        requests::Observed {
+            roster: self.roster(),
+            log: &self.state,
+            has_lease: self.has_lease(),
+            answer_timeout_ms: self.timeouts().answer_timeout_ms(),
+        }
+    }
+
+    pub(crate) fn for_quarantine(&self) -> quarantine::Observed<'_> {
+        quarantine::Observed {
+            roster: self.roster(),
+            log: &self.state,
+            leader: self.raft.leader.as_ref(),
+            wall_s: self.now.wall_s,
+        }
+    }
+}
+
+// For the cycle.
+impl Facts {
+    pub(crate) fn migrations(&self) -> Migrations<'_> {
+        Migrations {
+            roster: self.roster(),
+            statuses: self.statuses(),
+            executor: &self.executor,
+            answer_timeout_ms: self.timeouts().answer_timeout_ms(),
+        }
+    }
+
+    pub(crate) fn remotes(&self) -> Remotes<'_> {
+        Remotes {
+            log: &self.state,
+            statuses: self.statuses(),
+            connected: &self.connected,
+        }
+    }
+
+    pub(crate) fn names(&self) -> Names<'_> {
+        Names {
+            log: &self.state,
+            statuses: self.statuses(),
+            primitives: &self.primitives,
+            wall_s: self.now.wall_s,
+        }
+    }
+
+    pub(crate) fn unseen(&self) -> Unseen<'_> {
+        Unseen {
+            migrations: self.migrations(),
+            names: self.names(),
+            own: &self.own,
+            options: &self.options,
+            is_leaving: self.is_leaving(self.me()),
+            is_exiting: self.exiting,
+        }
     }
 }
 
@@ -205,7 +313,7 @@ impl Facts {
             is_declared_down: self.permits().has(Restraint::LifeEnded),
             is_being_fenced: self.fencing_policy().relies_on_watchdogs
                 && intent.is_some_and(|(_, intent)| intent.life_number >= life.number),
-            fed_until_ms: self.lease_until().unwrap_or(0) + self.watchdog_grace_ms(),
+            fed_until_ms: self.lease_until().unwrap_or(0) + self.timeouts().watchdog_grace_ms(),
             may_be_taken_for_reset: !quorum.votes_alone()
                 && !watchdog::is_released_from_promise(&quorum, self.me(), life)
                 && !self.is_one_of_pair(),
@@ -262,7 +370,7 @@ impl Facts {
                     proofs: self.proofs(),
                     successors: &self.successors,
                     policy: self.fencing_policy(),
-                    boot_ms: self.boot_ms(),
+                    boot_ms: self.timeouts().boot_ms(),
                 },
             }),
             hung_disk: has_failing_disk.then(|| self.for_hung_disk(self.own_state())),
@@ -320,8 +428,8 @@ impl Facts {
                 has_fencing,
                 &self.devices,
             ),
-            grace_ms: self.grace_ms(),
-            answer_timeout_ms: self.answer_timeout_ms(),
+            grace_ms: self.timeouts().grace_ms(),
+            answer_timeout_ms: self.timeouts().answer_timeout_ms(),
             wall_s: self.now.wall_s,
         }
     }
@@ -354,7 +462,7 @@ impl Facts {
             }),
             blocked: coordinator.unwrap_or_default().blocked_fencing(),
             has_lease: state.has_lease,
-            election_ms: self.membership.failure_timeout_ms() + self.answer_timeout_ms(),
+            election_ms: self.membership.failure_timeout_ms() + self.timeouts().answer_timeout_ms(),
             policy: self.fencing_policy(),
             pauses: self.pauses(),
             proofs: self.proofs(),

@@ -2,13 +2,14 @@
 
 use super::{devices::Devices, evidence::Proofs, history::FenceHistory};
 use crate::{
+    document,
     entry::FenceRecord,
     ids::NodeName,
     member::{
-        cycle::{document, status::Statuses},
+        findings::{CERTAIN_MS, Finding, finding},
         peers::roster::Roster,
-        reports::concerns::{CERTAIN_MS, Finding, finding},
     },
+    status::Statuses,
 };
 use cib::{
     Element,

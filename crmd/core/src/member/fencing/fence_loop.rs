@@ -7,11 +7,8 @@
 
 use super::history::FenceHistory;
 use crate::{
-    cause::Cause,
-    entry::FenceRecord,
-    ids::NodeName,
-    member::{cycle::document::Standing, peers::roster::Roster},
-    view::FenceLoop,
+    cause::Cause, document::Standing, entry::FenceRecord, ids::NodeName,
+    member::peers::roster::Roster, view::FenceLoop,
 };
 
 /// From this many fencings within [`WITHIN_S`], it is a loop.

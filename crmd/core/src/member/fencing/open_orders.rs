@@ -6,7 +6,8 @@
 use crate::{
     attributes::{Attribute, OrdersByIntent, Published},
     ids::NodeName,
-    member::{cycle::status::Statuses, peers::roster::Roster},
+    member::peers::roster::Roster,
+    status::Statuses,
 };
 use std::collections::BTreeSet;
 

@@ -11,10 +11,10 @@ use crate::{
     ids::NodeName,
     input::FenceOutcome,
     member::{
-        cycle::status::Statuses,
+        findings::{Finding, finding},
         peers::roster::Roster,
-        reports::concerns::{Finding, finding},
     },
+    status::Statuses,
     v2::Entry,
     view::WIRING,
 };

@@ -17,8 +17,8 @@ use crate::{
     input::DeviceSays,
     member::{
         Outbox,
+        findings::{Finding, finding},
         peers::roster::Roster,
-        reports::concerns::{Finding, finding},
     },
     v2::{Command, Entry},
     view::WIRING,

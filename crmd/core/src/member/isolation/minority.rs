@@ -3,10 +3,9 @@
 //! Each plans the stops of all, carries out its own, and reads those of the others from their statuses. Nobody gives orders. The
 //! wait is limited, because the majority may count on this node's stops (safety.md, 25 and 27).
 
-use super::recovery_without_fencing::without_instance;
 use crate::{
     electorate::Majority,
-    history,
+    history::{self, without_instance},
     ids::NodeName,
     member::{Facts, holds::section},
 };

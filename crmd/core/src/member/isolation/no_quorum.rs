@@ -297,7 +297,7 @@ impl Facts {
         };
         // The others count the stall tolerance once, from the last lease. A later stall of this node does not renew it.
         let anew_ms = self.woke_ms.max(takeover.in_half_ms());
-        let after_lease_ms = end_ms + self.quorum_grace_ms().max(lost_ms);
+        let after_lease_ms = end_ms + self.timeouts().quorum_grace_ms().max(lost_ms);
         after_lease_ms.max(anew_ms + self.settings.quorum_grace_ms.max(lost_ms))
     }
 
@@ -306,7 +306,7 @@ impl Facts {
     pub(crate) fn may_run_here(&self) -> bool {
         !self.running().is_empty()
             || self.executor.is_changing()
-            || !self.unseen().is_empty()
+            || !self.unseen().actions().is_empty()
             || self.executor.may_arrive_late()
     }
 
@@ -372,7 +372,7 @@ impl Facts {
         let members = self.state.members.keys();
         let standings: Vec<_> = members.map(|n| (n.clone(), standing(n))).collect();
         let mut cib = self.assembled(&standings, None, false);
-        let unseen = self.unseen().into_iter();
+        let unseen = self.unseen().actions().into_iter();
         let arrives = unseen.filter(|by| by.operation == "stop");
         let found = arrives.map(|by| history::found(&by, self.me(), self.now.wall_s));
         document::tell_of(&mut cib, self.me(), found.collect());

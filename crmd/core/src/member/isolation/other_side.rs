@@ -6,8 +6,8 @@
 use crate::{
     ids::NodeName,
     member::{
+        findings::{CERTAIN_MS, Finding, finding},
         peers::roster::Roster,
-        reports::concerns::{CERTAIN_MS, Finding, finding},
     },
     state::Replicated,
     unfenced::{Ground, Stakes, waived},

@@ -12,6 +12,7 @@ use crate::{
     attributes::WithoutQuorum,
     broken::{self, Breakage},
     command::RunId,
+    history::without_instance,
     ids::NodeName,
     level::Level,
     member::Facts,
@@ -105,11 +106,6 @@ pub(crate) fn stop_ms(action: &Action, node: &str) -> u64 {
     timeout.and_then(|t| t.parse().ok()).unwrap_or(0)
 }
 
-/// A resource's name without its instance number.
-pub(crate) fn without_instance(resource: &str) -> &str {
-    resource.split(':').next().unwrap_or(resource)
-}
-
 /// Whether a node that is alone would leave any of the `running` resources running. `decision`: what the scheduler
 /// decided for that case.
 pub(crate) fn leaves_running(
@@ -200,7 +196,9 @@ impl Facts {
         let stops = actions.filter(|a| is_stop(a, self.me()));
         let limit = |a: &Action| Some((a.resource.as_ref()?.id.clone(), stop_ms(a, self.me())));
         let limits = stops.filter_map(limit);
-        limits.filter(|(id, _)| self.is_configured(id)).collect()
+        limits
+            .filter(|(id, _)| self.names().is_configured(id))
+            .collect()
     }
 
     /// What this node publishes, given what the scheduler would decide without a quorum.
@@ -269,7 +267,7 @@ impl Facts {
     fn terms_for(&self, node: &NodeName) -> Terms<'_> {
         let (terms, status) = (self.terms(), self.status_of(node).into_iter());
         let mut running = status.flat_map(|it| it.resources.running());
-        match terms.is_brief() && running.any(|it| !self.is_configured(it)) {
+        match terms.is_brief() && running.any(|it| !self.names().is_configured(it)) {
             true => terms.without_choice(),
             false => terms,
         }

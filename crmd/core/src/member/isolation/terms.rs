@@ -50,7 +50,7 @@ impl Facts {
         let s = &self.settings;
         Times {
             loss_ms: self.membership.failure_timeout_ms(),
-            quiet_ms: s.lease_ms + s.quorum_grace_ms + self.others_tolerance_ms(),
+            quiet_ms: s.lease_ms + s.quorum_grace_ms + self.timeouts().others_tolerance_ms(),
             stop_budget_ms: s.stop_budget_ms,
         }
     }

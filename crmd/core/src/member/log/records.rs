@@ -1,10 +1,9 @@
 //! Keeps the history of who did what, as a part of the replicated state.
 
 use crate::{
-    command::Severity,
-    member::{Facts, Local},
     record::{Record, RecordKind},
-    v2::{Entry, History},
+    state::Replicated,
+    v2::History,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -35,9 +34,9 @@ impl Records {
     }
 }
 
-impl Facts {
+impl Replicated {
     pub(crate) fn history_of_cluster(&self) -> History {
-        let Records { done, refused } = &self.state.records;
+        let Records { done, refused } = &self.records;
         // Each kind keeps the order of the log. Times only say where the refusals go between the others.
         let (mut records, mut refused) = (Vec::new(), refused.iter().peekable());
         for record in done {
@@ -49,19 +48,7 @@ impl Facts {
         records.extend(refused.cloned());
         History {
             records,
-            fencing: Vec::from_iter(self.state.fencing.iter().map(|r| self.state.with_proof(r))),
-        }
-    }
-}
-
-impl Local {
-    /// Logs the records of an entry, unless it is only replayed.
-    pub(crate) fn log_records(&mut self, entry: &Entry) {
-        for record in entry.records() {
-            if self.facts.raft.has_started() && self.facts.is_news(record.at_s) {
-                self.out
-                    .log(Severity::Info, format!("for the history: {record}"));
-            }
+            fencing: Vec::from_iter(self.fencing.iter().map(|r| self.with_proof(r))),
         }
     }
 }

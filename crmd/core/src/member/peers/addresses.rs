@@ -13,11 +13,13 @@ use crate::{
     invariant::{Checked, ensure},
     level::Level,
     member::{
-        Facts, Outbox,
-        reports::concerns::{CERTAIN_MS, Finding, finding},
+        Outbox,
+        findings::{CERTAIN_MS, Finding, finding},
+        peers::roster::Roster,
     },
     membership::HEARD_BEATS,
     message::{Beat, PeerIdentity},
+    state::Replicated,
     view::ADDRESSES_WAIT,
 };
 use std::collections::BTreeMap;
@@ -43,11 +45,18 @@ struct Greeting {
     since_ms: u64,
 }
 
+/// The members as the log has them, and as they are heard.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Observed<'a> {
+    pub(crate) roster: Roster<'a>,
+    pub(crate) log: &'a Replicated,
+}
+
 impl Greetings {
     /// What always holds.
-    pub(crate) fn check(&self, facts: &Facts) -> Checked {
+    pub(crate) fn check(&self, seen: Observed<'_>) -> Checked {
         let mut all = self.followed.iter().chain(&self.pending);
-        let holds = all.all(|(from, g)| g.member.node == *from && from != facts.me());
+        let holds = all.all(|(from, g)| g.member.node == *from && from != seen.roster.me());
         ensure(holds, "a greeting moves only the member that has sent it")
     }
 
@@ -64,36 +73,36 @@ impl Greetings {
     /// is to be sent at once: if another daemon answers it, that daemon was alive after the greeting.
     pub(crate) fn greeted(
         &mut self,
-        facts: &Facts,
+        seen: Observed<'_>,
         from: NodeName,
         daemon: PeerIdentity,
         member: Option<Member>,
         out: &mut Outbox,
     ) -> bool {
-        let recorded = facts.state.members.get(&from).map(|m| &m.member);
+        let recorded = seen.log.members.get(&from).map(|m| &m.member);
         let Some(member) = member.or_else(|| recorded.cloned()) else {
             return false;
         };
 
         let is_repeated = |g: &Greeting| g.daemon == daemon;
-        if from == *facts.me()
+        if from == *seen.roster.me()
             || member.node != from
             || self.copies.get(&from) == Some(&daemon)
             || self.pending.get(&from).is_some_and(is_repeated)
         {
             return false;
         }
-        let is_news = recorded != Some(&member) && self.to_call(facts, &from) != Some(&member);
+        let is_news = recorded != Some(&member) && self.to_call(seen, &from) != Some(&member);
         let greeting = Greeting {
             daemon,
             member,
-            since_ms: facts.ms(),
+            since_ms: seen.roster.ms(),
         };
         if is_news {
             self.pending.insert(from, greeting);
         } else {
             self.pending.remove(&from);
-            self.follow(facts, greeting, out);
+            self.follow(seen, greeting, out);
         }
         is_news
     }
@@ -101,7 +110,7 @@ impl Greetings {
     /// Rejects a greeting if another daemon of that name acknowledges a heartbeat that was sent after it.
     pub(crate) fn check_greeting(
         &mut self,
-        facts: &Facts,
+        seen: Observed<'_>,
         from: &NodeName,
         beat: &Beat,
         out: &mut Outbox,
@@ -114,7 +123,7 @@ impl Greetings {
         };
         let stamp = &beat.stamp;
         let is_other = (&stamp.life, stamp.incarnation) != (&daemon.life, daemon.incarnation);
-        let is_later = |echo_ms| (*since_ms..=facts.ms()).contains(&echo_ms);
+        let is_later = |echo_ms| (*since_ms..=seen.roster.ms()).contains(&echo_ms);
         if is_other
             && beat.echo_ms.is_some_and(is_later)
             && let Some(copy) = self.pending.remove(from)
@@ -130,27 +139,27 @@ impl Greetings {
     }
 
     /// Follows the greetings that nothing has contradicted. This node's heartbeats wake it often enough for that.
-    pub(crate) fn step(&mut self, facts: &Facts, out: &mut Outbox) {
-        let wait_ms = HEARD_BEATS * facts.settings.heartbeat_interval_ms;
+    pub(crate) fn step(&mut self, seen: Observed<'_>, out: &mut Outbox) {
+        let wait_ms = HEARD_BEATS * seen.roster.settings.heartbeat_interval_ms;
         let is_due = |(node, greeting): &(&NodeName, &Greeting)| {
-            let is_only = facts.is_current(node, greeting) || !facts.membership.is_up(node);
-            is_only && facts.ms() >= greeting.since_ms + wait_ms
+            let is_only = seen.is_current(node, greeting) || !seen.roster.membership.is_up(node);
+            is_only && seen.roster.ms() >= greeting.since_ms + wait_ms
         };
         let due = self.pending.iter().filter(is_due);
         for node in due.map(|(node, _)| node.clone()).collect::<Vec<_>>() {
             if let Some(greeting) = self.pending.remove(&node) {
-                self.follow(facts, greeting, out);
+                self.follow(seen, greeting, out);
             }
         }
     }
 
-    fn follow(&mut self, facts: &Facts, greeting: Greeting, out: &mut Outbox) {
+    fn follow(&mut self, seen: Observed<'_>, greeting: Greeting, out: &mut Outbox) {
         let node = greeting.member.node.clone();
-        let before = self.to_call(facts, &node).cloned();
-        self.changes += u64::from(facts.has_missed_join_of(&greeting.member));
+        let before = self.to_call(seen, &node).cloned();
+        self.changes += u64::from(seen.has_missed_join_of(&greeting.member));
         self.followed.insert(node.clone(), greeting);
         if let Some(now) = self
-            .to_call(facts, &node)
+            .to_call(seen, &node)
             .filter(|m| before.as_ref() != Some(m))
         {
             let text = format!("{node} is now called at {}", now.place());
@@ -160,58 +169,58 @@ impl Greetings {
     }
 
     /// A member with the addresses at which it is called.
-    pub(crate) fn to_call<'a>(&'a self, facts: &'a Facts, node: &NodeName) -> Option<&'a Member> {
-        let recorded = &facts.state.members.get(node)?.member;
+    pub(crate) fn to_call<'a>(&'a self, seen: Observed<'a>, node: &NodeName) -> Option<&'a Member> {
+        let recorded = &seen.log.members.get(node)?.member;
         let said = self.followed.get(node).map(|g| &g.member);
         said.filter(|m| m.raft_id == recorded.raft_id)
             .or(Some(recorded))
     }
 
     /// Whether a later machine has greeted under a member's name. What the log says of that member's lives is not about it.
-    pub(crate) fn is_replaced(&self, facts: &Facts, node: &NodeName) -> bool {
+    pub(crate) fn is_replaced(&self, seen: Observed<'_>, node: &NodeName) -> bool {
         let greeting = self.pending.get(node).or_else(|| self.followed.get(node));
-        greeting.is_some_and(|greeting| greeting.member.raft_id > facts.state.last_raft_id)
+        greeting.is_some_and(|greeting| greeting.member.raft_id > seen.log.last_raft_id)
     }
 
     /// The members that have greeted this node, and whose joins its log lacks.
     pub(crate) fn unknown_members<'a>(
         &'a self,
-        facts: &'a Facts,
+        seen: Observed<'a>,
     ) -> impl Iterator<Item = &'a Member> {
         let all = self.followed.values().map(|greeting| &greeting.member);
-        all.filter(|member| facts.has_missed_join_of(member))
+        all.filter(move |member| seen.has_missed_join_of(member))
     }
 
     /// What a member's running daemon says about itself, if the log says otherwise.
     pub(crate) fn unrecorded<'a>(
         &'a self,
-        facts: &'a Facts,
+        seen: Observed<'a>,
         node: &NodeName,
     ) -> Option<&'a Member> {
-        let recorded = &facts.state.members.get(node)?.member;
-        let said = if node == facts.me() {
-            &facts.identity.member
+        let recorded = &seen.log.members.get(node)?.member;
+        let said = if node == seen.roster.me() {
+            &seen.roster.identity.member
         } else {
             let greeting = self.followed.get(node)?;
-            let is_heard = facts.is_present(node) && facts.is_current(node, greeting);
+            let is_heard = seen.roster.is_present(node) && seen.is_current(node, greeting);
             is_heard.then_some(&greeting.member)?
         };
         (said.raft_id == recorded.raft_id && said != recorded).then_some(said)
     }
 
     /// The concern of a node whose edited addresses are not in the log.
-    pub(crate) fn waiting_addresses(&self, facts: &Facts) -> Option<Finding> {
-        let me = facts.me();
+    pub(crate) fn waiting_addresses(&self, seen: Observed<'_>) -> Option<Finding> {
+        let me = seen.roster.me();
         let (own, recorded) = (
-            self.unrecorded(facts, me)?,
-            &facts.state.members.get(me)?.member,
+            self.unrecorded(seen, me)?,
+            &seen.log.members.get(me)?.member,
         );
         let what = format!(
             "systole.toml moves {me} from {} to {}, which the cluster has not recorded yet",
             recorded.place(),
             own.place()
         );
-        let next = facts.objection_to(own).unwrap_or_else(|| {
+        let next = seen.objection_to(own).unwrap_or_else(|| {
             format!(
                 "that needs a quorum: start the other nodes, and let them reach the new addresses; if theirs have changed \
                  too, correct [[members]] in systole.toml on {me}, then: systole cluster restart"
@@ -221,26 +230,26 @@ impl Greetings {
     }
 }
 
-impl Facts {
+impl Observed<'_> {
     fn has_missed_join_of(&self, member: &Member) -> bool {
-        let last = self.state.last_raft_id;
-        (last == 0 || (self.identity.member.raft_id..member.raft_id).contains(&last))
+        let last = self.log.last_raft_id;
+        (last == 0 || (self.roster.identity.member.raft_id..member.raft_id).contains(&last))
             && !cib::remote::is_id(member.raft_id)
-            && !self.state.members.contains_key(&member.node)
+            && !self.log.members.contains_key(&member.node)
     }
 
     fn is_current(&self, node: &NodeName, greeting: &Greeting) -> bool {
-        self.identity_of(node).as_ref() == Some(&greeting.daemon)
+        self.roster.identity_of(node).as_ref() == Some(&greeting.daemon)
     }
 
     /// Why the log cannot take these addresses, and what to do about it.
     pub(crate) fn objection_to(&self, member: &Member) -> Option<String> {
-        if self.state.level() < Level::TWO {
+        if self.log.level() < Level::TWO {
             let text = "the edit waits for the feature level: upgrade and start the members that hold it back (systole \
                         cluster status); until then, keep the recorded addresses";
             return Some(text.to_owned());
         }
-        let mut claimed = cib::addresses::claimed(&self.state.cib);
+        let mut claimed = cib::addresses::claimed(&self.log.cib);
         let claim = claimed.find(|c| member.addresses.iter().any(|a| c.is_of(a)))?;
         Some(format!(
             "address {} is managed by resource {}: use one that belongs to the machine, then: systole cluster restart",

@@ -9,10 +9,10 @@ use crate::{
     history,
     ids::{Life, NodeName, Now},
     input::AgentOutcome,
-    member::{Facts, Outbox},
+    member::Outbox,
     message::Beat,
     state::Replicated,
-    status::{HeldStatus, Own},
+    status::{HeldStatus, Others, Own},
     v2::Entry,
 };
 use cib::Element;
@@ -189,7 +189,18 @@ impl Clocks {
     }
 }
 
-impl Facts {
+/// Converts the times of the log and of other nodes to this node's clock.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Dates<'a> {
+    pub(crate) clocks: &'a Clocks,
+    pub(crate) others: &'a Others,
+    pub(crate) log: &'a Replicated,
+    /// The coordinator that this node obeys.
+    pub(crate) obeyed: Option<&'a NodeName>,
+    pub(crate) wall_s: i64,
+}
+
+impl Dates<'_> {
     /// How far this node's clock is ahead of another's; 0 if they agree, or if that is not known.
     pub(crate) fn ahead_of_s(&self, node: &str) -> i64 {
         let known = self.others.get(node).zip(self.clocks.booted_ms.get(node));
@@ -208,8 +219,7 @@ impl Facts {
 
     /// The same of the coordinator's clock, by which the log is dated.
     pub(crate) fn ahead_of_cluster_s(&self) -> i64 {
-        let obeyed = self.obeyed.as_ref();
-        obeyed.map_or(0, |(_, node)| self.ahead_of_s(node))
+        self.obeyed.map_or(0, |node| self.ahead_of_s(node))
     }
 
     /// A node's status with its times by this node's clock.
@@ -218,7 +228,7 @@ impl Facts {
         node: &NodeName,
         mut status: Cow<'s, HeldStatus>,
     ) -> Cow<'s, HeldStatus> {
-        let by_s = match self.state.members.get(node).is_some_and(|m| m.left) {
+        let by_s = match self.log.members.get(node).is_some_and(|m| m.left) {
             true => self.clocks.date_s(&Dated::Left(node.clone()), 0),
             false => self.ahead_of_s(node),
         };
@@ -231,7 +241,7 @@ impl Facts {
     /// What an entry dates, and how far this node's clock is ahead of that date. Call it before the entry is applied.
     pub(crate) fn dated_by(&self, entry: &Entry) -> Option<(Dated, i64)> {
         let ends_sooner = |digest: &String, at_s: i64| {
-            let token = self.state.tokens.get(digest);
+            let token = self.log.tokens.get(digest);
             token.is_some_and(|token| at_s < token.expires_s)
         };
         let dated = match entry {
@@ -243,7 +253,7 @@ impl Facts {
                 digest,
                 at_s: Some(at_s),
             } if ends_sooner(digest, *at_s) => Dated::Token(digest.clone()),
-            Entry::Left { node, .. } if self.state.members.get(node).is_some_and(|m| !m.left) => {
+            Entry::Left { node, .. } if self.log.members.get(node).is_some_and(|m| !m.left) => {
                 Dated::Left(node.clone())
             }
             _ => return None,
@@ -260,7 +270,7 @@ impl Facts {
     /// is better than neither.
     pub(crate) fn is_news(&self, logged_s: i64) -> bool {
         let at_s = logged_s.saturating_add(self.ahead_of_cluster_s());
-        let this_run = self.clocks.began_s..=self.now.wall_s.saturating_add(SKEW_S);
+        let this_run = self.clocks.began_s..=self.wall_s.saturating_add(SKEW_S);
         self.clocks.has_caught_up || this_run.contains(&at_s)
     }
 }

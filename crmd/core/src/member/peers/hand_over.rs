@@ -6,7 +6,7 @@
 use crate::{
     command::Severity,
     ids::NodeName,
-    member::{Facts, Outbox},
+    member::{Outbox, peers::roster::Roster},
     v2::Command,
 };
 use std::collections::BTreeSet;
@@ -27,23 +27,23 @@ impl HandOver {
     /// Asks one of these nodes to lead: the next by name after the one asked last, or after this node.
     pub(crate) fn ask(
         &mut self,
-        facts: &Facts,
+        roster: Roster<'_>,
         to: &BTreeSet<NodeName>,
         why: &str,
         out: &mut Outbox,
     ) {
-        let ms = facts.ms();
+        let ms = roster.ms();
         if ms < self.next_ms() {
             return;
         }
-        let me = facts.me().clone();
+        let me = roster.me().clone();
         let last = self.0.as_ref().map_or(&me, |(_, to)| to);
         let mut others = to.iter().filter(|n| **n != me);
         let after = others.clone().find(|n| *n > last);
         let Some(next) = after.or_else(|| others.next()).cloned() else {
             return;
         };
-        if let Some(member) = facts.state.members.get(&next) {
+        if let Some(member) = roster.nodes.get(&next) {
             let to = member.member.raft_id;
             out.push(Command::TransferLeadership { to });
             let text = format!("{me}: {why}: asking {next} to lead");
@@ -56,7 +56,7 @@ impl HandOver {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Identity, entry::Member, ids::Now, settings::Settings};
+    use crate::{Identity, entry::Member, ids::Now, member::Facts, settings::Settings};
 
     #[test]
     fn everybody_is_asked_in_turn() {
@@ -84,7 +84,7 @@ mod tests {
         let mut asked = Vec::new();
         for at_ms in [10_000, 11_000, 15_000, 20_000] {
             node.now = moment(at_ms);
-            hand_over.ask(&node, &all, "test", &mut out);
+            hand_over.ask(node.roster(), &all, "test", &mut out);
             let commands = out.drain(..);
             asked.extend(commands.filter_map(|c| match c {
                 Command::TransferLeadership { to } => Some(to),

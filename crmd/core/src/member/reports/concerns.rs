@@ -8,7 +8,11 @@ use super::alerts::Alerts;
 use crate::{
     command::{ProposalId, Severity},
     ids::{Index, NodeName},
-    member::{Facts, Outbox, fencing::watchdog::Watchdog},
+    member::{
+        Facts, Outbox,
+        fencing::watchdog::Watchdog,
+        findings::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
+    },
     request::PRIVATE,
     view::{Alone, Concern, MISSING_SECRETS},
 };
@@ -16,45 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Time between two looks while nothing is wrong.
 const LOOK_MS: u64 = 500;
-/// A state that nothing but a person ends counts after this time: it may have been seen between two steps.
-pub(crate) const CERTAIN_MS: u64 = 1_000;
-/// A state that the cluster passes through in its ordinary work counts after this time.
-pub(crate) const LASTING_MS: u64 = 5_000;
-/// What may merely be slow is alerted after this time.
-pub(crate) const SLOW_MS: u64 = 30_000;
 /// How long before the end of a pause people are told whom it will fence.
 const WARNING_MS: u64 = 600_000;
-
-/// A concern as it is found.
-#[derive(Debug)]
-pub(crate) struct Finding {
-    concern: Concern,
-    /// After how long it is published, and alerted.
-    shown_ms: u64,
-    alerted_ms: u64,
-}
-
-/// A concern that counts once it has lasted for `after_ms`. Its words must stay the same for as long as it does.
-pub(crate) fn finding(
-    kind: &str,
-    node: &NodeName,
-    after_ms: u64,
-    what: String,
-    next: impl Into<String>,
-) -> Finding {
-    Finding {
-        concern: Concern {
-            kind: kind.to_owned(),
-            node: node.clone(),
-            what,
-            next: next.into(),
-            is_hidden: false,
-            barred_device: None,
-        },
-        shown_ms: after_ms,
-        alerted_ms: after_ms,
-    }
-}
 
 /// The warning that a node will be fenced when a pause ends, if that is soon. `harmless`: how to prevent it.
 pub(crate) fn pause_ends(node: &NodeName, left_ms: u64, harmless: &str) -> Option<Finding> {
@@ -67,26 +34,6 @@ pub(crate) fn pause_ends(node: &NodeName, left_ms: u64, harmless: &str) -> Optio
             format!("to prevent that: {harmless}; for more time, repeat: systole fence disable");
         finding("pause", node, CERTAIN_MS, what, next)
     })
-}
-
-impl Finding {
-    /// Only the daemon knows of it.
-    pub(crate) fn hidden(mut self) -> Self {
-        self.concern.is_hidden = true;
-        self
-    }
-
-    /// This fence device is no longer fired at the node.
-    pub(crate) fn barring(mut self, device: &str) -> Self {
-        self.concern.barred_device = Some(device.to_owned());
-        self
-    }
-
-    /// It may end by itself, so it wakes nobody at once.
-    pub(crate) fn perhaps_slow(mut self) -> Self {
-        self.alerted_ms = SLOW_MS;
-        self.hidden()
-    }
 }
 
 /// The concerns of this node, and what it watches to find them.
@@ -197,174 +144,173 @@ impl Concerns {
     }
 }
 
-impl Facts {
-    /// The concerns of this node and of those that it hears.
-    pub(crate) fn known_concerns(&self) -> Vec<Concern> {
-        let present = self
-            .state
-            .members
-            .keys()
-            .filter(|node| self.is_present(node));
-        let read = |node: &NodeName| {
-            self.statuses()
-                .published(node)
-                .concerns()
-                .unwrap_or_else(|error| {
-                    let what =
-                        format!("{node} reports a problem that cannot be read here ({error})");
-                    let next = format!("on {node}: systole status");
-                    vec![finding("unreadable", node, 0, what, next).hidden().concern]
-                })
-        };
-        present.flat_map(read).collect()
+/// The concerns of this node and of those that it hears.
+pub(crate) fn known_concerns(facts: &Facts) -> Vec<Concern> {
+    let present = facts
+        .state
+        .members
+        .keys()
+        .filter(|node| facts.is_present(node));
+    let read = |node: &NodeName| {
+        facts
+            .statuses()
+            .published(node)
+            .concerns()
+            .unwrap_or_else(|error| {
+                let what = format!("{node} reports a problem that cannot be read here ({error})");
+                let next = format!("on {node}: systole status");
+                vec![finding("unreadable", node, 0, what, next).hidden().concern]
+            })
+    };
+    present.flat_map(read).collect()
+}
+
+pub(crate) fn lack_of_quorum(facts: &Facts, alone: Option<Alone>) -> Option<Finding> {
+    let me = facts.me();
+    if facts.leads_in_vain() {
+        let what = "A node was lost while the voters were being changed: nothing can be changed, fenced or recovered".to_owned();
+        let next = format!(
+            "bring that node back; if it is gone for good, on {me}: systole cluster takeover"
+        );
+        return Some(finding("quorum", me, LASTING_MS, what, next));
     }
 
-    pub(crate) fn lack_of_quorum(&self, alone: Option<Alone>) -> Option<Finding> {
-        let me = self.me();
-        if self.leads_in_vain() {
-            let what = "A node was lost while the voters were being changed: nothing can be changed, fenced or recovered".to_owned();
-            let next = format!(
-                "bring that node back; if it is gone for good, on {me}: systole cluster takeover"
+    if facts.has_lease() && alone.is_none() {
+        return None;
+    }
+    let mut missing = facts.quorum().voter_names();
+    if missing.is_empty() {
+        // It has only just joined, or is still reading its log.
+        return None;
+    }
+    missing.retain(|node| !facts.roster().may_return(node) && !facts.membership.may_answer(node));
+    let first = missing.first().unwrap_or(me);
+    let names = Vec::from_iter(missing.iter().map(|node| &**node)).join(" and ");
+    let confirm = format!(
+        "once you have seen that it is off, for each, on {me}: stonith_admin --confirm {first}"
+    );
+    Some(match alone {
+        Some(Alone::Disowned) => {
+            let what = format!(
+                "The others continue without {me}, which is no longer a member there and starts nothing"
             );
-            return Some(finding("quorum", me, LASTING_MS, what, next));
-        }
-
-        if self.has_lease() && alone.is_none() {
-            return None;
-        }
-        let mut missing = self.quorum().voter_names();
-        if missing.is_empty() {
-            // It has only just joined, or is still reading its log.
-            return None;
-        }
-        missing.retain(|node| !self.roster().may_return(node) && !self.membership.may_answer(node));
-        let first = missing.first().unwrap_or(me);
-        let names = Vec::from_iter(missing.iter().map(|node| &**node)).join(" and ");
-        let confirm = format!(
-            "once you have seen that it is off, for each, on {me}: stonith_admin --confirm {first}"
-        );
-        Some(match alone {
-            Some(Alone::Disowned) => {
-                let what = format!(
-                    "The others continue without {me}, which is no longer a member there and starts nothing"
-                );
-                finding(
-                    "quorum",
-                    me,
-                    CERTAIN_MS,
-                    what,
-                    format!("on {me}: systole cluster leave, then join again"),
-                )
-            }
-            Some(Alone::FencesIn(_)) if self.pauses().pause_deadline().is_some() => {
-                let what = format!(
-                    "{me} has no quorum without {names}, and fencing is out of service: nothing starts"
-                );
-                finding(
-                    "fencing",
-                    first,
-                    CERTAIN_MS,
-                    what,
-                    format!("systole fence enable; or, {confirm}"),
-                )
-            }
-            Some(Alone::FencesIn(_)) => return None,
-            Some(Alone::ForPerson) if !missing.is_empty() => {
-                let what = format!(
-                    "{me} has no quorum, and nothing proves that {names} is down: nothing starts"
-                );
-                finding(
-                    "fencing",
-                    first,
-                    CERTAIN_MS,
-                    what,
-                    format!("check the fence devices; {confirm}"),
-                )
-            }
-            _ => finding(
+            finding(
                 "quorum",
                 me,
-                // Until somebody counts as lost, it may be a stall that is ridden out, or a start.
-                if missing.is_empty() {
-                    SLOW_MS.max(self.membership.failure_timeout_ms() + LASTING_MS)
-                } else {
-                    LASTING_MS
-                },
-                format!(
-                    "{me} has no quorum: it starts nothing, and follows no-quorum-policy={}",
-                    self.options.no_quorum
-                ),
-                "bring back the missing nodes or repair the network; if they are gone for good: systole cluster takeover",
+                CERTAIN_MS,
+                what,
+                format!("on {me}: systole cluster leave, then join again"),
+            )
+        }
+        Some(Alone::FencesIn(_)) if facts.pauses().pause_deadline().is_some() => {
+            let what = format!(
+                "{me} has no quorum without {names}, and fencing is out of service: nothing starts"
+            );
+            finding(
+                "fencing",
+                first,
+                CERTAIN_MS,
+                what,
+                format!("systole fence enable; or, {confirm}"),
+            )
+        }
+        Some(Alone::FencesIn(_)) => return None,
+        Some(Alone::ForPerson) if !missing.is_empty() => {
+            let what = format!(
+                "{me} has no quorum, and nothing proves that {names} is down: nothing starts"
+            );
+            finding(
+                "fencing",
+                first,
+                CERTAIN_MS,
+                what,
+                format!("check the fence devices; {confirm}"),
+            )
+        }
+        _ => finding(
+            "quorum",
+            me,
+            // Until somebody counts as lost, it may be a stall that is ridden out, or a start.
+            if missing.is_empty() {
+                SLOW_MS.max(facts.membership.failure_timeout_ms() + LASTING_MS)
+            } else {
+                LASTING_MS
+            },
+            format!(
+                "{me} has no quorum: it starts nothing, and follows no-quorum-policy={}",
+                facts.options.no_quorum
             ),
-        })
-    }
+            "bring back the missing nodes or repair the network; if they are gone for good: systole cluster takeover",
+        ),
+    })
+}
 
-    /// Without a quorum: the nodes that this half will fence when a pause ends.
-    pub(crate) fn pending_in_half(&self, alone: Option<Alone>) -> Vec<Finding> {
-        let is_waiting =
-            self.pauses().pause_deadline().is_some() && matches!(alone, Some(Alone::FencesIn(_)));
-        let half = self.half().filter(|_| is_waiting);
-        let ends_ms = self.pauses().all().map(|(_, _, end_ms)| end_ms).max();
-        let left_ms = ends_ms.unwrap_or(0).saturating_sub(self.ms());
-        let rivals = half.into_iter().flat_map(|half| half.rivals);
-        let advice = "bring it back, or confirm that it is off";
-        rivals
-            .filter_map(|node| pause_ends(&node, left_ms, advice))
-            .collect()
-    }
+/// Without a quorum: the nodes that this half will fence when a pause ends.
+pub(crate) fn pending_in_half(facts: &Facts, alone: Option<Alone>) -> Vec<Finding> {
+    let is_waiting =
+        facts.pauses().pause_deadline().is_some() && matches!(alone, Some(Alone::FencesIn(_)));
+    let half = facts.half().filter(|_| is_waiting);
+    let ends_ms = facts.pauses().all().map(|(_, _, end_ms)| end_ms).max();
+    let left_ms = ends_ms.unwrap_or(0).saturating_sub(facts.ms());
+    let rivals = half.into_iter().flat_map(|half| half.rivals);
+    let advice = "bring it back, or confirm that it is off";
+    rivals
+        .filter_map(|node| pause_ends(&node, left_ms, advice))
+        .collect()
+}
 
-    pub(crate) fn troubles_of_host(&self, watchdog: &Watchdog) -> Vec<Finding> {
-        let (me, mut found) = (self.me(), Vec::new());
-        if self.storage_trouble.is_some() {
-            let what = format!(
-                "The disk of {me} does not take the cluster's log: that node can store no change"
-            );
-            found.push(
-                finding(
-                    "disk",
-                    me,
-                    CERTAIN_MS,
-                    what,
-                    format!("see the log of crmd on {me}; make room or repair the disk"),
-                )
-                .perhaps_slow(),
-            );
-        }
-        if self.state.quarantined.is_some() {
-            let what = format!(
-                "The configuration of {me} differs from that of the others: it decides nothing until it has theirs"
-            );
-            found.push(
-                finding(
-                    crate::view::QUARANTINE,
-                    me,
-                    CERTAIN_MS,
-                    what,
-                    format!("see the log of crmd on {me}; if every member says this: systole config restore BACKUP"),
-                )
-                .perhaps_slow(),
-            );
-        }
-        if watchdog.is_refused() {
-            let what = format!(
-                "{me} cannot use the watchdog that is configured there: only a device can fence it"
-            );
-            let next = format!(
-                "the log of crmd on {me} says why; correct [watchdog] in systole.toml, then: systole cluster restart"
-            );
-            found.push(finding("watchdog", me, CERTAIN_MS, what, next).hidden());
-        }
-        let secrets = self
-            .own
-            .status()
-            .attributes
-            .get(&format!("{PRIVATE}{MISSING_SECRETS}"));
-        if let Some(secrets) = secrets.filter(|_| !self.is_witness(me)) {
-            let what =
-                format!("A secret is missing on {me} ({secrets}): what needs it cannot work there");
-            let next = "on a node that has it: cibsecret sync, or copy the file; if none has, set it again";
-            found.push(finding("secret", me, CERTAIN_MS, what, next).hidden());
-        }
-        found
+pub(crate) fn troubles_of_host(facts: &Facts, watchdog: &Watchdog) -> Vec<Finding> {
+    let (me, mut found) = (facts.me(), Vec::new());
+    if facts.storage_trouble.is_some() {
+        let what = format!(
+            "The disk of {me} does not take the cluster's log: that node can store no change"
+        );
+        found.push(
+            finding(
+                "disk",
+                me,
+                CERTAIN_MS,
+                what,
+                format!("see the log of crmd on {me}; make room or repair the disk"),
+            )
+            .perhaps_slow(),
+        );
     }
+    if facts.state.quarantined.is_some() {
+        let what = format!(
+            "The configuration of {me} differs from that of the others: it decides nothing until it has theirs"
+        );
+        found.push(
+            finding(
+                crate::view::QUARANTINE,
+                me,
+                CERTAIN_MS,
+                what,
+                format!("see the log of crmd on {me}; if every member says this: systole config restore BACKUP"),
+            )
+            .perhaps_slow(),
+        );
+    }
+    if watchdog.is_refused() {
+        let what = format!(
+            "{me} cannot use the watchdog that is configured there: only a device can fence it"
+        );
+        let next = format!(
+            "the log of crmd on {me} says why; correct [watchdog] in systole.toml, then: systole cluster restart"
+        );
+        found.push(finding("watchdog", me, CERTAIN_MS, what, next).hidden());
+    }
+    let secrets = facts
+        .own
+        .status()
+        .attributes
+        .get(&format!("{PRIVATE}{MISSING_SECRETS}"));
+    if let Some(secrets) = secrets.filter(|_| !facts.is_witness(me)) {
+        let what =
+            format!("A secret is missing on {me} ({secrets}): what needs it cannot work there");
+        let next =
+            "on a node that has it: cibsecret sync, or copy the file; if none has, set it again";
+        found.push(finding("secret", me, CERTAIN_MS, what, next).hidden());
+    }
+    found
 }

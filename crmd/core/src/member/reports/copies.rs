@@ -1,9 +1,9 @@
 //! Turns the problems that agents report of this node's copies into concerns.
 
-use super::concerns::{Finding, SLOW_MS, finding};
 use crate::{
     copies::{CONCERN, Report},
     ids::NodeName,
+    member::findings::{Finding, SLOW_MS, finding},
 };
 use std::collections::BTreeMap;
 

@@ -97,36 +97,6 @@ fn state_of(history: &Element) -> &'static str {
     }
 }
 
-impl Facts {
-    fn resources_by_state(&self) -> BTreeMap<(NodeName, &'static str), u64> {
-        let mut counts = BTreeMap::new();
-        for name in self.state.members.keys() {
-            let resources = self.status_of(name).map(|k| k.resources.values());
-            for history in resources.into_iter().flatten() {
-                *counts.entry((name.clone(), state_of(history))).or_default() += 1;
-            }
-        }
-        counts
-    }
-
-    fn all_fail_counts(&self) -> BTreeMap<(NodeName, String), u64> {
-        let mut counts = BTreeMap::new();
-        for name in self.state.members.keys() {
-            let attributes = self.status_of(name).map(|k| k.attributes.iter());
-            for (attribute, value) in attributes.into_iter().flatten() {
-                let Some(rest) = attribute.strip_prefix("fail-count-") else {
-                    continue;
-                };
-                let resource = rest.split('#').next().unwrap_or(rest).to_owned();
-                let count: &mut u64 = counts.entry((name.clone(), resource)).or_default();
-                let more = value.parse().unwrap_or(INFINITY);
-                *count = count.saturating_add(more).min(INFINITY);
-            }
-        }
-        counts
-    }
-}
-
 impl Local {
     /// The node's metrics, calculated now.
     pub(crate) fn figures(&self, view: NodeView) -> Figures {
@@ -135,8 +105,8 @@ impl Local {
             view,
             coordinates: self.facts.leads.is_some(),
             storage_failing: self.facts.storage_trouble.is_some(),
-            resources: self.facts.resources_by_state(),
-            fail_counts: self.facts.all_fail_counts(),
+            resources: resources_by_state(&self.facts),
+            fail_counts: all_fail_counts(&self.facts),
             operations: self.facts.executor.operations().clone(),
             fencing: counters.fencing.clone(),
             fencing_pending: self.facts.state.intents.len(),
@@ -146,6 +116,34 @@ impl Local {
             storage_troubles: counters.storage_troubles,
         }
     }
+}
+
+fn resources_by_state(facts: &Facts) -> BTreeMap<(NodeName, &'static str), u64> {
+    let mut counts = BTreeMap::new();
+    for name in facts.state.members.keys() {
+        let resources = facts.status_of(name).map(|k| k.resources.values());
+        for history in resources.into_iter().flatten() {
+            *counts.entry((name.clone(), state_of(history))).or_default() += 1;
+        }
+    }
+    counts
+}
+
+fn all_fail_counts(facts: &Facts) -> BTreeMap<(NodeName, String), u64> {
+    let mut counts = BTreeMap::new();
+    for name in facts.state.members.keys() {
+        let attributes = facts.status_of(name).map(|k| k.attributes.iter());
+        for (attribute, value) in attributes.into_iter().flatten() {
+            let Some(rest) = attribute.strip_prefix("fail-count-") else {
+                continue;
+            };
+            let resource = rest.split('#').next().unwrap_or(rest).to_owned();
+            let count: &mut u64 = counts.entry((name.clone(), resource)).or_default();
+            let more = value.parse().unwrap_or(INFINITY);
+            *count = count.saturating_add(more).min(INFINITY);
+        }
+    }
+    counts
 }
 
 #[cfg(test)]

@@ -387,7 +387,10 @@ impl Local {
     /// Starts to count down a pause that the log has reported.
     pub(crate) fn time_pause(&mut self, id: &str) {
         let facts = &mut self.facts;
-        let wall_s = facts.now.wall_s.saturating_sub(facts.ahead_of_cluster_s());
+        let wall_s = facts
+            .now
+            .wall_s
+            .saturating_sub(facts.dates().ahead_of_cluster_s());
         let end_ms = facts.pauses().end_ms(id, facts.raft.term, wall_s);
         facts.pause_ends.set(id, end_ms);
     }

@@ -221,7 +221,7 @@ impl Local {
         let half = facts.parted_half().filter(|_| facts.options.fencing);
         let unknown = self
             .greetings
-            .unknown_members(facts)
+            .unknown_members(facts.for_addresses())
             .map(|m| m.node.clone());
         let (seen, restraints) = (facts.for_regroup(), || facts.restraints());
         if let Some(generation) =
@@ -299,7 +299,8 @@ impl Local {
             let (origin, deadline_ms) = (who.to_owned(), at_ms + facts.settings.answer_timeout_ms);
             if facts.ms() < deadline_ms {
                 let request = Request::ConfirmDown { target, origin };
-                self.requests.open_until(facts, request, deadline_ms);
+                self.requests
+                    .open_until(facts.roster(), request, deadline_ms);
             }
         }
     }

@@ -29,9 +29,9 @@ use crate::{
     member::{
         Outbox,
         fencing::{devices::Devices, evidence::Proofs, open_orders::OpenOrders, policy::Policy},
+        findings::Finding,
         peers::roster::Roster,
         quorum::Quorum,
-        reports::concerns::Finding,
     },
     message::Proof,
     v2::{Command, Message},

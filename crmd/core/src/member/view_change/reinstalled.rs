@@ -17,9 +17,9 @@ use crate::{
     member::{
         Outbox,
         fencing::evidence::Proofs,
+        findings::{Finding, LASTING_MS, finding},
         peers::roster::Roster,
         quorum::Quorum,
-        reports::concerns::{Finding, LASTING_MS, finding},
     },
     message::Proof,
     state::MemberState,

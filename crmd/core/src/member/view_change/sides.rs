@@ -10,8 +10,8 @@ use crate::{
     ids::{Index, NodeName, RaftId},
     level::Level,
     member::{
+        findings::{CERTAIN_MS, Finding, finding},
         peers::roster::Roster,
-        reports::concerns::{CERTAIN_MS, Finding, finding},
     },
     sides::{Memory, Notice, Removed, Report, Speaker},
     state::Replicated,

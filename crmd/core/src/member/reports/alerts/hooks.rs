@@ -92,7 +92,7 @@ impl Alerts {
         out: &mut Outbox,
     ) {
         match entry {
-            Entry::FenceResult { at_s, .. } if facts.is_news(*at_s) => {
+            Entry::FenceResult { at_s, .. } if facts.dates().is_news(*at_s) => {
                 self.alert_fencing(facts, entry, counters, out);
             }
             Entry::MemberRemoved { node } => {

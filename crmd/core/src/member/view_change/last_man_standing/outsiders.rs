@@ -14,7 +14,7 @@ use crate::{
             devices::Devices,
             evidence::{LastShot, Proofs, Verdict},
         },
-        reports::concerns::{CERTAIN_MS, Finding, finding},
+        findings::{CERTAIN_MS, Finding, finding},
     },
     message::Proof,
 };

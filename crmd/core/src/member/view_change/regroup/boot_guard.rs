@@ -15,9 +15,9 @@ use crate::{
     ids::{NodeName, RaftId},
     level::Level,
     member::{
+        findings::{Finding, LASTING_MS, finding},
         peers::roster::Roster,
         quorum::Quorum,
-        reports::concerns::{Finding, LASTING_MS, finding},
         view_change::{own_state::OwnState, reinstalled::Successors, takeover::names},
     },
 };

@@ -5,7 +5,7 @@ use crate::{
     generation::{Position, is_foreign},
     ids::{NodeName, Term},
     member::{
-        Outbox, peers::roster::Roster, quorum::Quorum, reports::concerns::LASTING_MS,
+        Outbox, findings::LASTING_MS, peers::roster::Roster, quorum::Quorum,
         view_change::own_state::OwnState,
     },
     v2::Message,

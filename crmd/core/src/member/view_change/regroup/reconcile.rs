@@ -10,8 +10,8 @@ use crate::{
     ids::NodeName,
     member::{
         Outbox,
+        findings::{CERTAIN_MS, Finding, LASTING_MS, finding},
         quorum::Quorum,
-        reports::concerns::{CERTAIN_MS, Finding, LASTING_MS, finding},
         view_change::own_state::OwnState,
     },
     v2::Command,

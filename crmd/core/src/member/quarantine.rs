@@ -7,9 +7,10 @@ use crate::{
     command::Severity,
     evaluate,
     ids::{NodeName, RequestId, Term},
-    member::{Facts, Outbox},
+    member::{Outbox, peers::roster::Roster},
     record::{Record, RecordKind},
     request::CibChange,
+    state::Replicated,
     v2::{Entry, Request},
 };
 use cib::{Element, Version};
@@ -31,6 +32,16 @@ pub(crate) struct Quarantine {
     pulls_ms: BTreeMap<NodeName, u64>,
     /// The last term in which this node would have coordinated, had it not been quarantined.
     declined: Term,
+}
+
+/// This node's log, and who could replace it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Observed<'a> {
+    pub(crate) roster: Roster<'a>,
+    pub(crate) log: &'a Replicated,
+    /// The Raft leader.
+    pub(crate) leader: Option<&'a NodeName>,
+    pub(crate) wall_s: i64,
 }
 
 impl Quarantine {
@@ -63,32 +74,32 @@ impl Quarantine {
     }
 
     /// When it tries again to leave quarantine.
-    pub(crate) fn deadline(&self, facts: &Facts) -> Option<u64> {
-        facts.is_untrusted().then_some(self.again_ms)
+    pub(crate) fn deadline(&self, seen: Observed<'_>) -> Option<u64> {
+        seen.log.is_untrusted().then_some(self.again_ms)
     }
 
     /// Whether this node leads members that are all quarantined, as far as they are up, and trusts the rest of its state.
-    pub(crate) fn may_repair(&self, facts: &Facts) -> bool {
+    pub(crate) fn may_repair(&self, seen: Observed<'_>) -> bool {
         let has_pulled = |node: &NodeName| {
             let pulled_ms = self.pulls_ms.get(node);
-            pulled_ms.is_some_and(|ms| facts.ms() < ms + PULL_COUNTS_MS)
+            pulled_ms.is_some_and(|ms| seen.roster.ms() < ms + PULL_COUNTS_MS)
         };
-        let mut others = facts
-            .state
+        let mut others = seen
+            .log
             .full_members()
             .keys()
-            .filter(|n| *n != facts.me());
-        facts.is_untrusted()
-            && !facts.state.has_diverged()
-            && facts.raft.leader.as_ref() == Some(facts.me())
-            && others.all(|node| !facts.membership.is_up(node) || has_pulled(node))
+            .filter(|n| *n != seen.roster.me());
+        seen.log.is_untrusted()
+            && !seen.log.has_diverged()
+            && seen.leader == Some(seen.roster.me())
+            && others.all(|node| !seen.roster.membership.is_up(node) || has_pulled(node))
     }
 
     /// Proposes the whole document of a request, if all members need that. Nobody is answered here: the request is sent again,
     /// and the next coordinator finds it done.
     pub(crate) fn repair(
         &mut self,
-        facts: &Facts,
+        seen: Observed<'_>,
         id: RequestId,
         request: &Request,
         out: &mut Outbox,
@@ -96,22 +107,18 @@ impl Quarantine {
         let Request::Cib(change) = request else {
             return;
         };
-        if !self.may_repair(facts) {
+        if !self.may_repair(seen) {
             return;
         }
-        let Some(document) = facts.replaced(change, &id.node) else {
+        let Some(document) = seen.replaced(change, &id.node) else {
             return;
         };
         let (patch, digest) = (document.to_xml_compact(), evaluate::digest(&document));
-        if evaluate::rehearse(&facts.state.cib, &patch, &digest).is_err() {
+        if evaluate::rehearse(&seen.log.cib, &patch, &digest).is_err() {
             return;
         }
         let what = ["all of it, because every member was quarantined".to_owned()];
-        let (at_s, origin, node) = (
-            facts.now.wall_s,
-            change.origin.clone(),
-            id.node.as_str().into(),
-        );
+        let (at_s, origin, node) = (seen.wall_s, change.origin.clone(), id.node.as_str().into());
         out.propose(Entry::Cib {
             requests: vec![id],
             patch,
@@ -128,8 +135,8 @@ impl Quarantine {
     }
 
     /// Logs that this node is quarantined, if that is news. Returns whether it is.
-    pub(crate) fn report(&mut self, facts: &Facts, out: &mut Outbox) -> bool {
-        let reason = facts.state.quarantined.as_ref();
+    pub(crate) fn report(&mut self, seen: Observed<'_>, out: &mut Outbox) -> bool {
+        let reason = seen.log.quarantined.as_ref();
         let Some(reason) = reason.filter(|_| !self.is_reported) else {
             return false;
         };
@@ -143,12 +150,14 @@ impl Quarantine {
     }
 }
 
-impl Facts {
+impl Replicated {
     /// Whether this node must not decide because it does not trust its state.
     pub(crate) fn is_untrusted(&self) -> bool {
-        self.state.quarantined.is_some() && !broken::is(Breakage::QuarantinedLeads)
+        self.quarantined.is_some() && !broken::is(Breakage::QuarantinedLeads)
     }
+}
 
+impl Observed<'_> {
     /// The document after a change that replaces all of it. The members' versions may differ, so none is too old.
     fn replaced(&self, change: &CibChange, asked_at: &str) -> Option<Element> {
         let given = Element::parse(&change.xml).ok()?;
@@ -156,19 +165,19 @@ impl Facts {
         if change.action != "replace" || !is_whole {
             return None;
         }
-        let mut old = self.state.cib.clone();
+        let mut old = self.log.cib.clone();
         let mut version = Version::of(&old).max(Version::of(&given));
         Version::of(&given).write_to(&mut old);
         let mut new = evaluate::changed(&old, change, None).ok()?;
         let members = self
-            .state
+            .log
             .members
             .iter()
-            .filter(|(n, _)| !self.is_witness(n));
+            .filter(|(n, _)| !self.roster.is_witness(n));
         evaluate::keep_members_listed(&old, &mut new, members.map(|(n, m)| (n, m.member.raft_id)));
         version.epoch = version.epoch.saturating_add(1);
         version.write_to(&mut new);
-        evaluate::sign(&mut new, &change.origin, asked_at, self.now.wall_s);
+        evaluate::sign(&mut new, &change.origin, asked_at, self.wall_s);
         Some(new)
     }
 }

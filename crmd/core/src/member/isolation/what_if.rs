@@ -2,7 +2,8 @@
 
 use crate::{
     document::{Standing, has_unfencing, standing_marks, without_fencing},
-    recovery_without_fencing::{leaves_running, stop_ms, without_instance},
+    history::without_instance,
+    recovery_without_fencing::{leaves_running, stop_ms},
 };
 use cib::Element;
 use scheduler::{NoQuorum, Options};

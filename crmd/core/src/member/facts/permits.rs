@@ -3,8 +3,8 @@
 //! `split_brain`, `sides`, `boot_guard` and the quarantine each find a [`Restraint`]. [`TABLE`] says what each forbids. A permit is
 //! necessary, and never enough: a start also needs a lease, and a fencing a reason.
 
-use super::{Facts, view_change::split_brain};
-use crate::{ids::NodeName, v2::Request};
+use super::Facts;
+use crate::{ids::NodeName, member::view_change::split_brain, v2::Request};
 
 /// A reason why this node may not do everything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,7 +131,7 @@ impl<'a> Permits<'a> {
             Restraint::Refused => {
                 rival.is_refused(&facts.roster()) && !facts.sides.prevails(&facts.for_sides())
             }
-            Restraint::Quarantined => facts.is_untrusted(),
+            Restraint::Quarantined => facts.state.is_untrusted(),
             // The others are about a node's own log.
             _ if facts.identity.is_remote() => false,
             Restraint::MayGiveWay => !facts.raft.has_started() && self.yields_to_other_side(),
@@ -158,7 +158,9 @@ impl<'a> Permits<'a> {
         let facts = self.0;
         facts.leads?;
         let seen = facts.for_sides();
-        facts.sides.asks_until_ms(&seen, || facts.grace_ms())
+        facts
+            .sides
+            .asks_until_ms(&seen, || facts.timeouts().grace_ms())
     }
 
     /// The nodes of [`Restraint::WordOnly`].

@@ -4,12 +4,13 @@
 //! Statuses are ordered by stamp (life, incarnation, sequence). The status of a life that is proven over is erased and
 //! never comes back (safety.md, 2). After a gap, the complete status is requested.
 
+pub(crate) mod document;
 mod histories;
+pub(crate) mod history;
 
 use crate::{
     attributes::{Attribute, Published},
     command::AgentAction,
-    history,
     ids::{Incarnation, Life, NodeName, RaftId, Stamp},
     journal::JournalRecord,
     message::{NodeStatus, PeerIdentity},

@@ -392,6 +392,11 @@ fn operation(run: &Execution<'_>, id: &str) -> Element {
     entry
 }
 
+/// A resource's name without its instance number.
+pub(crate) fn without_instance(resource: &str) -> &str {
+    resource.split(':').next().unwrap_or(resource)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,0 +1,85 @@
+//! How long this node waits: for members that are starting, and during a stall (safety.md, 21 and 31).
+//!
+//! What this node grants itself follows from the stall tolerance; what it waits for in others follows from its bound.
+
+use crate::{
+    broken::{self, Breakage},
+    member::peers::roster::Roster,
+    settings::Settings,
+    state::Replicated,
+};
+use cib::options::cluster::DC_DEADTIME;
+use scheduler::Options;
+use std::collections::BTreeMap;
+
+/// Time to connect again and answer a query, after a stall that was only just ridden out.
+const ANSWERING_MS: u64 = 3_000;
+
+/// How much longer than another a server may take to boot, unless `dc-deadtime` says so.
+const BOOTS_MS: u64 = 180_000;
+
+/// The settings and options from which those times follow.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Timeouts<'a> {
+    pub(crate) roster: Roster<'a>,
+    pub(crate) log: &'a Replicated,
+    pub(crate) options: &'a Options,
+}
+
+impl Timeouts<'_> {
+    /// How long a starting cluster waits for a member that it has not heard. The default of `dc-deadtime` counts if it is written
+    /// out, and in a fencing cluster that was created with it, unless somebody has chosen a shorter `startup_grace_ms`.
+    pub(crate) fn grace_ms(&self) -> u64 {
+        let (options, own_ms) = (self.options.values(), self.roster.settings.startup_grace_ms);
+        let is_shortened = own_ms < Settings::default().startup_grace_ms;
+        let has_deadtime = options.contains_key(DC_DEADTIME.name)
+            || self.log.waits_out_deadtime && self.options.fencing && !is_shortened;
+        let least_ms = own_ms.max(self.roster.membership.failure_timeout_ms());
+        match has_deadtime {
+            true => least_ms.max(DC_DEADTIME.ms(options)),
+            false => least_ms,
+        }
+    }
+
+    /// How long a machine that has power may take to boot. The default of `dc-deadtime` is too short for that, even if it is
+    /// written out.
+    pub(crate) fn boot_ms(&self) -> u64 {
+        Some(DC_DEADTIME.ms(self.options.values()))
+            .filter(|ms| *ms != DC_DEADTIME.ms(&BTreeMap::new()))
+            .unwrap_or(BOOTS_MS)
+    }
+
+    /// The tolerance, if the others expect this node to use it: before its admission its log may be months old.
+    fn granted_ms(&self, follows: bool) -> u64 {
+        match follows && self.roster.is_admitted() && !broken::is(Breakage::StallEndsTheQuorum) {
+            true => self.log.tolerance().ms,
+            false => 0,
+        }
+    }
+
+    /// How long after its lease this node follows `no-quorum-policy`.
+    pub(crate) fn quorum_grace_ms(&self) -> u64 {
+        self.roster.settings.quorum_grace_ms
+            + self.granted_ms(self.roster.settings.follows.quorum_grace)
+    }
+
+    /// How long after its lease this node still feeds its watchdog.
+    pub(crate) fn watchdog_grace_ms(&self) -> u64 {
+        self.roster.settings.watchdog_grace_ms
+            + self.granted_ms(self.roster.settings.follows.watchdog_grace)
+    }
+
+    /// The most by which the tolerance lengthens the graces of any member.
+    pub(crate) fn others_tolerance_ms(&self) -> u64 {
+        self.log.tolerance().bound_ms
+    }
+
+    /// How long a member that is not lost may leave a query unanswered.
+    pub(crate) fn answer_timeout_ms(&self) -> u64 {
+        let least_ms = match self.roster.membership.tolerance_ms() {
+            Some(_) => self.roster.membership.failure_timeout_ms() + ANSWERING_MS,
+            None => 0,
+        };
+        self.roster.settings.answer_timeout_ms.max(least_ms)
+    }
+}

@@ -1,0 +1,121 @@
+//! Connects the parts of `peers`: what this node tells the others about itself, and how it leaves.
+
+use crate::{
+    attributes::Attribute,
+    history,
+    ids::NodeName,
+    level::Level,
+    member::{Local, Restraint},
+    v2::{Command, Message},
+};
+use cib::Element;
+
+impl Local {
+    /// Publishes the level that this daemon supports. Programs of level 1 say nothing.
+    pub(crate) fn tell_supported_level(&mut self) {
+        if self.facts.supports > Level::ONE {
+            self.publish(Attribute::Supports(
+                self.facts.supports,
+                self.facts.identity.incarnation,
+            ));
+        }
+    }
+
+    /// Announces a planned restart, so that the others do not treat this daemon as lost before the grace period for a
+    /// crashed one is over.
+    pub(crate) fn say_restarting(&mut self) {
+        let back_in_ms = self.facts.settings.daemon_grace_ms;
+        let peers: Vec<NodeName> = self
+            .facts
+            .membership
+            .peers()
+            .map(|(n, _)| n.clone())
+            .collect();
+        for peer in peers {
+            self.out.send(&peer, Message::Restarting { back_in_ms });
+        }
+    }
+
+    pub(crate) fn leave_if_done(&mut self) {
+        if self.leavers.has_consent_lapsed(self.facts.leaving()) {
+            self.publish(Attribute::Departs(false));
+        }
+        self.facts.exiting |= self.facts.is_leaving(self.facts.me()) && self.may_go_unasked();
+        if !self
+            .leavers
+            .answer(self.facts.leaving(), self.facts.exiting, &mut self.out)
+        {
+            return;
+        }
+        // From now on, people may start and stop resources here by hand. When the node is back everything is probed
+        // again, unless probes are disabled.
+        let looked_for = self.facts.options.probes;
+        // Only this history shows where a resource went that has not arrived yet.
+        let stays = |e: &Element| {
+            !looked_for && scheduler::history::is_running(e) || history::moved_to(e).is_some()
+        };
+        let left = |e: &Element| match stays(e) {
+            true => Some(e.clone()),
+            false => history::left(e),
+        };
+        let known = self.facts.own.status().resources.iter();
+        let known: Vec<_> = known.map(|(n, e)| (n.clone(), left(e))).collect();
+        for (name, left) in known {
+            self.facts.own.set_resource(&name, left, &mut self.out);
+        }
+        // Attributes that last until the node leaves (failures, temporary standby, promotion scores) end here.
+        let transient: Vec<String> = self.facts.own.status().attributes.keys().cloned().collect();
+        for name in transient {
+            self.set_attribute(&name, None);
+        }
+        self.watchdog.stop(
+            &self.facts.settings,
+            self.facts.permits().has(Restraint::LifeEnded),
+            &mut self.out,
+        );
+        let reason = format!("{} has left the cluster", self.facts.me());
+        self.out.push(Command::Exit { reason });
+    }
+
+    /// Whether this node may exit without a coordinator's consent: it runs nothing, and has heard no coordinator for
+    /// the length of a lease. A coordinator that is heard may be giving it a vote, and would wait for it. The others
+    /// would see an admitted node that exits like this as lost, so it first waits for a coordinator as long as any
+    /// request does.
+    pub(crate) fn may_go_unasked(&self) -> bool {
+        let facts = &self.facts;
+        let member = facts.state.members.get(facts.me());
+        let wait_ms = match member.is_some_and(|m| m.is_active_in(&facts.identity.life)) {
+            true => facts.settings.request_timeout_ms,
+            false => 0,
+        };
+        let unheard = !facts.has_lease() && facts.ms() >= self.leavers.left_alone_ms() + wait_ms;
+        !facts.may_run_here() && (unheard || facts.permits().has(Restraint::LifeEnded))
+            || unheard
+                && facts
+                    .quorum()
+                    .has_left_for_quorum(facts.me(), &facts.identity.life)
+    }
+
+    /// Puts the committed tolerance into effect.
+    pub(crate) fn take_tolerance(&mut self) {
+        self.facts.membership.tolerance = self.facts.state.tolerance();
+    }
+
+    /// Tells the coordinator which step of the tolerance this node has applied.
+    pub(crate) fn tell_tolerance(&mut self) {
+        self.publish(Attribute::Tolerance(self.facts.state.tolerance_index()));
+    }
+
+    /// Lets the tools know which quorum the cluster has, because its configuration need not say so.
+    pub(crate) fn tell_quorum(&mut self) {
+        let is_plain = self.facts.state.plain_majority;
+        let is_still_pair = is_plain
+            && self.facts.raft.has_started()
+            && self.facts.state.full_members().len() > 2
+            && !self.facts.quorum().keeps_votes();
+        if self.told_quorum.replace((is_plain, is_still_pair)) != Some((is_plain, is_still_pair)) {
+            self.publish(Attribute::PlainMajority(is_plain));
+            self.publish(Attribute::KeepsVotes(is_still_pair.then_some(false)));
+        }
+    }
+}
