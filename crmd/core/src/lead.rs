@@ -197,6 +197,10 @@ impl Lead<'_> {
     fn hand_over_if_better(&mut self) {
         let facts = &self.local.facts;
         let (to, why) = if facts.is_leaving(facts.me()) {
+            // The successor would be the node that is being fenced.
+            if fencing::postponement::needs_leaver(facts.me(), self.local, &self.c.fencing) {
+                return;
+            }
             (self.successors(), "it is leaving")
         } else if facts.storage_fails(facts.me()) {
             (self.successors(), "its disk accepts no writes")

@@ -140,6 +140,36 @@ fn a_node_is_not_fenced_while_an_order_of_its_own_is_open() {
     assert_eq!(stage.fenced, ["b"]);
 }
 
+/// Otherwise b would have to switch itself off, and nobody could switch it on again.
+#[test]
+fn the_last_other_node_does_not_leave_during_a_fencing() {
+    let has_left = |stage: &Stage| stage.node.replicated().members["a"].left;
+    let mut stage = serving(Stage::pair());
+    stop_fails_on(&mut stage, "b");
+    stage.pass(1_000);
+    assert_eq!(stage.fenced, ["b"]);
+    stage.ask(Request::Attribute {
+        node: "a".into(),
+        name: "shutdown".to_owned(),
+        value: Some("1".to_owned()),
+    });
+    stage.pass(20_000);
+    assert!(!has_left(&stage) && stage.node.coordinates());
+}
+
+#[test]
+fn a_node_is_not_fenced_if_the_only_other_one_is_leaving() {
+    let mut stage = serving(Stage::pair());
+    stage.ask(Request::Attribute {
+        node: "a".into(),
+        name: "shutdown".to_owned(),
+        value: Some("1".to_owned()),
+    });
+    stop_fails_on(&mut stage, "b");
+    stage.pass(5_000);
+    assert_eq!(stage.fenced, [""; 0]);
+}
+
 #[test]
 fn a_lost_node_and_a_request_are_not_postponed() {
     let mut stage = three();

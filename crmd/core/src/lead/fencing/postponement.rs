@@ -4,14 +4,15 @@
 //! at once, nobody is left to give that order. A lost node and a person's request are never postponed.
 
 use super::operations::Operations;
-use crate::{ids::NodeName, member::Local};
+use crate::{cause::Cause, ids::NodeName, member::Local};
+use std::collections::BTreeSet;
 
 /// Why a node is not fenced yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::lead) enum Postponement {
     /// The node may be carrying out the fencing of this other node.
     Fences(NodeName),
-    /// Every other member is away, or is being fenced itself.
+    /// Every other member is away, is leaving, or is being fenced itself.
     NobodyWouldRemain,
 }
 
@@ -52,15 +53,7 @@ impl Postponement {
             return Some(Self::Fences(reboot.record.target));
         }
 
-        let remains = roster.members.iter().any(|(node, member)| {
-            node != target
-                && member.is_active()
-                && roster.is_present(node)
-                && !roster.is_witness(node)
-                && !being_fenced.contains(node)
-                && !local.is_under_order(node)
-        });
-        (!remains).then_some(Self::NobodyWouldRemain)
+        (!another_stays(target, local, &being_fenced)).then_some(Self::NobodyWouldRemain)
     }
 
     /// Returns the reason as a clause about the target.
@@ -70,4 +63,37 @@ impl Postponement {
             Self::NobodyWouldRemain => "no other member would stay running".to_owned(),
         }
     }
+}
+
+/// Whether a leaving node has to wait, because only it can switch a running node off and on again. If it left, that node would
+/// switch itself off, and stay off.
+pub(in crate::lead) fn needs_leaver(
+    leaver: &NodeName,
+    local: &Local,
+    operations: &Operations,
+) -> bool {
+    let roster = local.facts.roster();
+    let being_fenced = operations.targets(&roster, true);
+    // The target falls silent before the result of its "off" is committed.
+    let was_running = |target: &NodeName| {
+        let intent = local.facts.state.intent_against(target);
+        let cause = intent.map(|(id, it)| Cause::of(id, target, &it.origin));
+        roster.may_return(target) || cause == Some(Cause::Resources)
+    };
+    let mut others = being_fenced.iter().filter(|target| *target != leaver);
+    others.any(was_running) && !another_stays(leaver, local, &being_fenced)
+}
+
+/// Whether a member other than this one can run resources, and is neither leaving nor being fenced.
+fn another_stays(this: &NodeName, local: &Local, being_fenced: &BTreeSet<NodeName>) -> bool {
+    let roster = local.facts.roster();
+    roster.members.iter().any(|(node, member)| {
+        node != this
+            && member.is_active()
+            && roster.is_present(node)
+            && !roster.is_witness(node)
+            && !local.facts.is_leaving(node)
+            && !being_fenced.contains(node)
+            && !local.is_under_order(node)
+    })
 }

@@ -6,10 +6,9 @@
 use crate::{
     command::{ProposalId, Severity},
     electorate::Majority,
-    history,
-    history::without_instance,
+    history::{self, without_instance},
     ids::{NodeName, RaftId},
-    lead::{Lead, log::proposals::Purpose, peers::voters},
+    lead::{Lead, fencing::postponement, log::proposals::Purpose, peers::voters},
     member::cycle::renamed,
     v2::Entry,
 };
@@ -34,6 +33,9 @@ impl Lead<'_> {
             .collect();
         let ends_quorum = self.c.full_stop.ends_quorum();
         for name in leaving {
+            if postponement::needs_leaver(&name, self.local, &self.c.fencing) {
+                continue;
+            }
             match ends_quorum {
                 true => self.last_leaver(&name, quiet),
                 false => self.leaver(&name, quiet || self.is_relieved(&name)),
