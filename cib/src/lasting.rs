@@ -39,9 +39,17 @@ impl Manner {
                 Self::Edited
             }
             (Action::Replace | Action::Erase, _) => Self::Replaced,
+            // pcs and crmsh send a patch for a single setting, and also for a whole configuration that they have loaded.
+            (Action::Patch, Some(patch)) if changes_in(patch) > 1 => Self::Edited,
             _ => Self::Direct,
         }
     }
+}
+
+/// Counts the changes of a patch, without those of the document's version.
+fn changes_in(patch: &Element) -> usize {
+    let changes = patch.children_named("change");
+    changes.filter(|it| it.attr("path") != Some("/cib")).count()
 }
 
 /// An option that a change has not been able to end.
@@ -231,6 +239,21 @@ mod tests {
         assert_eq!(after(None), [None, held, held]);
         assert_eq!(after(ended), [ended, ended, held]);
         assert_eq!(after(Some("ture")), [held; 3]);
+    }
+
+    #[test]
+    fn a_patch_ends_a_hold_only_if_it_changes_nothing_else() {
+        let manner = |paths: &[&str]| {
+            let change = |path: &&str| Element::new("change").with_attr("path", *path);
+            let patch = paths.iter().map(change);
+            let patch = patch.fold(Element::new("diff"), Element::with_child);
+            Manner::of(
+                &Operation::new(Action::Patch, Some(patch)),
+                &Element::new("cib"),
+            )
+        };
+        assert_eq!(manner(&["/cib", "/cib/hold"]), Manner::Direct);
+        assert_eq!(manner(&["/cib/hold", "/cib/other"]), Manner::Edited);
     }
 
     #[test]

@@ -5,6 +5,7 @@ use cib::{
     acl::{self, Rendering, Subject},
     digest,
     edit::{self, Action, Operation},
+    lasting::{self, Kept},
     path,
     schema::SchemaVersion,
     xpath,
@@ -342,10 +343,15 @@ fn change(action: Action, arguments: &Arguments, output: &mut Output) -> Result<
     };
     let limit = arguments.timeout.map(Duration::from_secs);
     let mut source = Source::from_environment()?;
-    let notes = notes(&mut source, &operation);
+    let kept = lasting_options(&mut source, &operation);
+    let notes = match action {
+        Action::Upgrade => notes_of_upgrade(&mut source),
+        _ => kept.iter().map(Kept::to_string).collect(),
+    };
     let result = source.change(&operation, &action.to_string(), limit);
     match result {
         Ok(()) => {
+            write_back(&mut source, &kept, limit)?;
             notes.iter().for_each(|note| eprintln!("cibadmin: {note}"));
             Ok(exit::OK)
         }
@@ -373,27 +379,55 @@ fn change(action: Action, arguments: &Arguments, output: &mut Output) -> Result<
     }
 }
 
-/// Returns what the user must know once the operation has succeeded. A user who may not read the document is told nothing.
-fn notes(source: &mut Source, operation: &Operation) -> Vec<String> {
+/// Returns what an upgrade of the schema changes. A user who may not read the document is refused by the change itself.
+fn notes_of_upgrade(source: &mut Source) -> Vec<String> {
+    let old = source.document_to_upgrade().into_iter();
+    let notes = old.flat_map(|old| cib::upgrade::convert(&old).notes);
+    notes.map(|note| note.to_string()).collect()
+}
+
+/// Returns the options that stay in force although the operation drops them. A user who may not read the document is told nothing.
+fn lasting_options(source: &mut Source, operation: &Operation) -> Vec<Kept> {
+    use Action::{Delete, DeleteAll, Erase, Patch, Replace};
     let section = operation.section.as_deref();
-    let may_drop_options =
-        !source.is_file() && matches!(section, None | Some("configuration" | "crm_config"));
-    let notes = match operation.action {
-        Action::Upgrade => source.document_to_upgrade().map(|old| {
-            let notes = cib::upgrade::convert(&old).notes;
-            notes.iter().map(ToString::to_string).collect()
-        }),
-        Action::Replace | Action::Erase | Action::Delete | Action::DeleteAll
-            if may_drop_options =>
-        {
-            source.document().map(|old| {
-                let kept = cib::lasting::kept_by(operation, &old);
-                kept.iter().map(ToString::to_string).collect()
-            })
+    let may_drop_options = !source.is_file()
+        && matches!(section, None | Some("configuration" | "crm_config"))
+        && matches!(
+            operation.action,
+            Replace | Erase | Delete | DeleteAll | Patch
+        );
+    let old = may_drop_options.then(|| source.document().ok()).flatten();
+    old.map_or_else(Vec::new, |old| lasting::kept_by(operation, &old))
+}
+
+/// Writes these options back if they are missing, because a coordinator of release 0.6.0 or earlier does not keep them.
+fn write_back(source: &mut Source, kept: &[Kept], limit: Option<Duration>) -> Result<(), Failure> {
+    if kept.is_empty() {
+        return Ok(());
+    }
+    let present = source.document()?.child_or_insert("configuration").clone();
+    let mut wanted = present.clone();
+    for Kept { option, value, .. } in kept {
+        if lasting::value(&present, option) != Some(value) {
+            lasting::set(&present, &mut wanted, option, value);
         }
-        _ => return Vec::new(),
-    };
-    notes.unwrap_or_default()
+    }
+    if wanted != present {
+        let options = wanted.child("crm_config").cloned();
+        let operation = Operation::new(Action::Modify, options).in_section("crm_config");
+        source.change(&operation, "modify", limit).map_err(|_| {
+            let names = Vec::from_iter(
+                kept.iter()
+                    .map(|it| format!("{}={}", it.option.name, it.value)),
+            );
+            let text = format!(
+                "the change was made, but it has dropped {}: set that again",
+                names.join(" and ")
+            );
+            Failure::new(exit::ERROR, text)
+        })?;
+    }
+    Ok(())
 }
 
 /// Adds how to load an older document anyway: its configuration alone has no version.

@@ -4,7 +4,7 @@ use super::change::{self, Change, Consent, Origin, Reach};
 use crate::{compare::survey, report::Report};
 use cib::{
     Element, Version, lasting, marks,
-    options::Lasts,
+    options::{Lasts, cluster::HOLD_FEATURE_LEVEL},
     store::{Finding, Store},
 };
 use clap::Args;
@@ -69,6 +69,17 @@ impl Rollback {
                  another node, or choose a version with --list and --to",
             ));
         }
+        if self.to.is_none() && is_hold_last_change(&lasting, &present, old) {
+            return Err(Failure::new(
+                exit::UNSAFE,
+                format!(
+                    "nothing was changed, because the last change has set {name}, which a rollback never ends\nTo end it: crm_attribute -n {name} -D\n\
+                     To keep it and undo the change before it: systole config rollback --to {}",
+                    change::version(old),
+                    name = HOLD_FEATURE_LEVEL.name
+                ),
+            ));
+        }
         if self.to.is_none() && back_to(old, reach).is_empty() {
             let further = lasting
                 .into_iter()
@@ -83,6 +94,16 @@ impl Rollback {
         let old = super::in_schema_of(&present, old, report);
         back_to(&old, reach).make(&mut source, &self.consent, report)
     }
+}
+
+/// Whether the hold of the feature level was set after the change that going back to `target` would undo.
+fn is_hold_last_change(earlier: &[&Element], present: &Element, target: &Element) -> bool {
+    let is_held = |document: &Element| {
+        let configuration = document.child("configuration");
+        configuration.is_some_and(|it| lasting::unusual(it, &HOLD_FEATURE_LEVEL).is_some())
+    };
+    let mut skipped = earlier.iter().filter(|it| number(it) > number(target));
+    is_held(present) && skipped.any(|it| !is_held(it))
 }
 
 /// Spells out the options in an earlier version that only another value changes. Where the version lacks one, the last value before
