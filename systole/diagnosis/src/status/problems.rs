@@ -560,6 +560,22 @@ fn unclean(view: &View, cluster: &Cluster, name: &str, running: &[&str]) -> Prob
             seen,
         );
     }
+    // The cluster does not fence its last node (safety.md, 48), and a node that is running cannot be confirmed off.
+    let mut members = view
+        .nodes
+        .iter()
+        .filter(|n| n.online && n.kind == NodeKind::Member);
+    if members.clone().any(|n| n.name == name)
+        && members.nth(1).is_none()
+        && let Some(pending) = pending::unclean(view).into_iter().find(|p| p.node == name)
+    {
+        return problem(
+            format!(
+                "Node {name} must be fenced, but no other member would stay running: what has failed there waits for you."
+            ),
+            pending.harmless,
+        );
+    }
     if starts_nothing(view) {
         return problem(
             format!(

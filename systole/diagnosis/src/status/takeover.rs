@@ -236,7 +236,7 @@ impl Scene<'_> {
     fn exception(&self) -> String {
         let cases = match self.terms().is_brief() {
             true => format!(
-                "they were killed or hang, or it reboots within {} s and does not start them",
+                "they were killed or hang, or it reboots within {} s and does not start them. After a later boot without them, the services also wait if those daemons had ended before the host fell silent, or if the other nodes' daemons have restarted meanwhile",
                 self.times.loss_ms.div_ceil(1_000)
             ),
             false => {
