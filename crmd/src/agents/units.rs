@@ -160,7 +160,7 @@ async fn parts(bus: &Connection, unit: &OwnedObjectPath) -> zbus::Result<Vec<Str
     let answer = bus.call_method(Some(SYSTEMD), unit, Some(PROPERTIES), "Get", &question);
     let body = answer.await?.body();
     let names: Variant<'_> = body.deserialize()?;
-    Ok(names.try_into()?)
+    names.try_into()
 }
 
 /// Reports the end of a unit once, although systemd sends several signals for it.

@@ -192,7 +192,7 @@ fn account_for(setting: &Setting<'_>, found: &mut Found) {
         if name == "host" {
             found.quorum_host = Some(setting.value.to_owned());
         }
-        if (name, &*setting.value) == ("algorithm", "lms") {
+        if (name, setting.value) == ("algorithm", "lms") {
             found.quorum_for_last_node = Some(format!("{path}: {}", setting.value));
         }
         // Their fate depends on the number of members.

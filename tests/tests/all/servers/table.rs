@@ -31,7 +31,7 @@ pub(super) const SERVERS: [Server; 8] = [
         unit: "postfix",
         address: "192.0.2.151",
         packages: "postfix curl",
-        set_up: "postconf -e inet_interfaces=all myhostname=mail.example.org smtpd_peername_lookup=no",
+        set_up: "postconf -e inet_interfaces=all inet_protocols=ipv4 myhostname=mail.example.org smtpd_peername_lookup=no",
         check: "25",
         port: 25,
         client: "curl --max-time 1 --request NOOP smtp://$to/",
