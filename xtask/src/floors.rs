@@ -3,6 +3,8 @@
 //! The sources are evaluated as text: everything after `crate::`, or after enough `super::` to reach the root, in imports and in
 //! paths. Comments are ignored.
 
+mod member;
+
 use crate::{run, tally::Tally};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -49,6 +51,7 @@ pub(crate) fn check(tally: &mut Tally) {
         let is_right = wrong.is_empty() && !sources.is_empty();
         tally.claim(&format!("{name} imports only from floors below"), is_right);
     }
+    member::check(&sources(&run::root().join("crmd/core/src")), tally);
     for name in WITHOUT_CIRCLES {
         let sources = sources(&run::root().join(name).join("src"));
         let wrong = in_circles(&sources);
@@ -195,8 +198,19 @@ fn leaves(tree: &str) -> Vec<(String, String)> {
         return vec![(first.to_owned(), last.to_owned())];
     }
     let inside = inside.trim_end().strip_suffix('}').unwrap_or(inside);
+    branches(inside)
+        .flat_map(leaves)
+        .map(|(own, last)| match first {
+            "" => (own, last),
+            first => (first.to_owned(), last),
+        })
+        .collect()
+}
+
+/// Splits the text between two braces at its own commas.
+fn branches(inside: &str) -> impl Iterator<Item = &str> {
     let mut depth = 0;
-    let parts = inside.split(|c: char| {
+    let parts = inside.split(move |c: char| {
         match c {
             '{' => depth += 1,
             '}' => depth -= 1,
@@ -204,15 +218,7 @@ fn leaves(tree: &str) -> Vec<(String, String)> {
         }
         c == ',' && depth == 0
     });
-    let parts = parts
-        .filter(|part| !part.trim().is_empty())
-        .flat_map(leaves);
-    parts
-        .map(|(own, last)| match first {
-            "" => (own, last),
-            first => (first.to_owned(), last),
-        })
-        .collect()
+    parts.filter(|part| !part.trim().is_empty())
 }
 
 #[cfg(test)]

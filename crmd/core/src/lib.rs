@@ -40,5 +40,6 @@ use member::{
     isolation::recovery_without_fencing,
     log::{evaluate, recent},
     peers::membership,
-    status::{self, document, history},
+    status,
+    status::{document, history},
 };
