@@ -182,7 +182,10 @@ fn every_tool_shows_the_options_that_outlast_their_deletion() {
     ] {
         let stays = format!("{name}={risky} stays in force");
         cluster.run(&format!("crm_attribute -n {name} -v {risky}"));
-        cluster.tells("systole config rollback --yes 2>&1", &[name]);
+        match name.starts_with("hold") {
+            true => drop(cluster.refused("systole config rollback --yes", 107)),
+            false => drop(cluster.tells("systole config rollback --yes 2>&1", &[name])),
+        }
         assert_eq!(value(name), safe);
 
         cluster.run(&format!("crm_attribute -n {name} -v {risky}"));

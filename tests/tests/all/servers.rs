@@ -91,6 +91,8 @@ impl Site {
         for node in NODES {
             assert_eq!(self.processes(node, server), "", "{unit} on {node}");
         }
+        // The status would name a stopped service as a problem.
+        self.types(&format!("remove {unit} --yes"));
         let seconds = outages.map(|it| format!("{:.1} s", it.as_secs_f64()));
         format!("| {unit} | `{check}` | {} |", seconds.join(" | "))
     }
@@ -129,7 +131,7 @@ impl Site {
         outage
     }
 
-    /// The cluster has stopped every service, so whatever runs after a boot has started by itself.
+    /// The cluster runs no service any more, so whatever runs after a boot has started by itself.
     fn nothing_starts_at_a_boot(&self) {
         let node = NODES[1];
         self.hosts.sh(node, "systemctl reboot");
