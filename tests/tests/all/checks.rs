@@ -109,6 +109,13 @@ impl Site {
         );
     }
 
+    /// The serving node with the id of its nginx. The history would not do, because it learns of another node's start a moment late.
+    fn process(&self) -> (String, String) {
+        let node = self.server();
+        let id = self.0.on(&node, "cat /run/nginx.pid");
+        (node, id)
+    }
+
     fn starts(&self) -> usize {
         self.0
             .run("systole history")
@@ -221,10 +228,10 @@ fn a_service_returns_to_a_node_that_works_again_and_keeps_its_server_when_its_ad
     site.0.on(&home, "rm /run/down");
     assert_eq!(site.server(), home);
 
-    let starts = site.starts();
+    let before = site.process();
     site.0
         .on(&home, "ip address delete 192.0.2.100/24 dev link0");
-    assert_eq!((site.server(), site.starts()), (home, starts));
+    assert_eq!(site.process(), before);
 }
 
 #[test]
