@@ -295,6 +295,8 @@ start)
 	# Units of these types count as started once they are executed, even if they fail right away.
 	case $said in
 	*Type=simple*|*Type=exec*|*Type=idle*) sleep 0.5; settle ;;
+	# So does an init script that puts its server into the background.
+	*) if is_init_script; then sleep 0.5; settle; fi ;;
 	esac
 	judge_calmly
 	[ -z "$lost" ] || { echo "the unit has started without a server: $lost" >&2; quote_journal "$lost_unit" 0; exit 1; }

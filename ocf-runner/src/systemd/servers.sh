@@ -174,6 +174,35 @@ had_server() {
 	[ "$evidence" = proven ] || [ "$evidence" = lasting ]
 }
 
+# Sets $lost if the unit's init script tells that its server does not run. Only a script that deals with a process is asked, because
+# the status of any other, such as a firewall's, means something else.
+ask_init_script() {
+	property SourcePath
+	script=$value
+	grep -v '^[[:space:]]*#' "$script" 2>/dev/null | grep -v '^DAEMON=.\?none' |
+		grep -qiE '^DAEMON=|pid_?file|\.pid|pidof|pgrep|start.stop.daemon|status_of_proc|(start|check|kill)proc' || return 0
+	if grep -qE '^[^#]*\bstatus\b[^#]*\)|^[^#]*init-d-script' "$script"; then
+		# Without these variables, the libraries of the distributions would pass the question on to systemd.
+		answer=$(cd / && SYSTEMCTL_SKIP_REDIRECT=1 _SYSTEMCTL_SKIP_REDIRECT=1 SYSTEMD_NO_WRAP=1 \
+			timeout -s KILL 3 "$script" status 2>&1 </dev/null)
+		# With LSB's codes 1 to 3, the server is not running. But scripts also use them to refuse an action.
+		case $?,$answer in
+		0,*) return 0 ;;
+		*[Uu]sage*) ;;
+		[123],*) lost="'$script status' says that the server is not running"; return 0 ;;
+		esac
+	fi
+	file=$(declared PIDFILE | sed "s|\${\?NAME}\?|$(declared NAME)|") id=
+	[ -f "$file" ] && { read -r id _ <"$file"; } 2>/dev/null
+	case $id in ''|*[!0-9]*) return 0 ;; esac
+	inspect "$id" || lost="the process that $file names has ended"
+}
+
+# Prints the value that the init script $script gives its variable $1.
+declared() {
+	sed -n "s/^$1=\([^ ;|]*\).*/\1/Ip" "$script" | tail -n 1 | tr -d "\"'"
+}
+
 # Adds to $parts the units that the unit both starts and stops. A part that is a resource is judged by its own monitor.
 add_parts() {
 	pulled=
@@ -242,6 +271,7 @@ judge() {
 	if is_unwatched; then
 		! has_server "$unit" || return 0
 		had_server && ! has_main_process && lost='no process of the server is left'
+		[ -n "$lost$members" ] || [ "$verb" = stop ] || ! is_init_script || ask_init_script
 	fi
 	[ -z "$lost" ] && ! has_main_process || return 0
 	has_running_part=false unstarted=''

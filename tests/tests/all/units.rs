@@ -507,6 +507,40 @@ impl Units {
         self.expect("stop", "old", 0);
     }
 
+    /// None of these scripts has ever had a server here.
+    fn an_init_script_may_tell_that_its_server_has_died(&self) {
+        let (dies, lsb) = (
+            "start) sleep 0.1 & echo $! >/run/died.pid ;;",
+            "NAME=died\nPIDFILE=\"/run/$NAME.pid\"\n",
+        );
+        for (name, head, cases, code) in [
+            (
+                "asked",
+                "",
+                "start) false & ;;\nstatus) pidof absent || exit 3 ;;",
+                1,
+            ),
+            ("died", lsb, dies, 1),
+            ("marks", lsb, &format!("{dies}\nstatus) ;;"), 0),
+            (
+                "terse",
+                "PIDFILE=/run/terse.pid\n",
+                "start|stop) ;;\nstatus|*) echo 'Usage: start|stop'; exit 3 ;;",
+                0,
+            ),
+            ("rules", "", "status) echo no rules; exit 3 ;;", 0),
+        ] {
+            self.install_script(
+                name,
+                &format!("#!/bin/sh\n{head}case $1 in\n{cases}\nesac\n"),
+            );
+            let told = self.expect("start", name, code);
+            assert_eq!(told.contains("without a server"), code == 1, "{told}");
+            self.expect("check", name, code);
+            self.expect("stop", name, 0);
+        }
+    }
+
     /// The reload of this unit replaces its server with a process that has yet to listen.
     fn a_server_may_be_replaced(&self) {
         let server = listener(4702);
@@ -605,6 +639,7 @@ fn a_unit_is_judged_by_its_processes() {
     hosts.form_cluster("units");
     let units = Units(hosts);
     units.an_init_script_is_judged_by_its_server();
+    units.an_init_script_may_tell_that_its_server_has_died();
     units.a_server_may_be_replaced();
     units.a_unit_without_a_server_may_finish_its_work();
     units.a_unit_that_groups_others_fails_with_them();
