@@ -5,6 +5,7 @@ mod boot;
 mod databases;
 mod durability;
 pub(crate) mod findings;
+mod instances;
 mod inventory;
 pub(crate) mod legacy;
 pub(crate) mod listening;

@@ -747,3 +747,56 @@ fn the_cluster_knows_the_servers_in_its_units() {
     units.a_check_is_advised_and_a_slow_stop_is_named();
     units.only_an_idle_server_is_killed_after_a_failed_check();
 }
+
+#[test]
+#[ignore = "needs a lab"]
+fn only_the_packaged_instances_that_rival_a_resource_are_named() {
+    let test = "packaged instances";
+    let Some(hosts) = executable(test).and_then(|program| Hosts::boot(test, &program, &[])) else {
+        return;
+    };
+    hosts.form_cluster("instances");
+    let (units, version) = (Units(hosts), tests::debian::postgresql_version());
+    let at_boot = "[Install]\nWantedBy=multi-user.target\n";
+    let redis = format!("[Service]\nExecStart=/bin/cat /etc/packaged.conf\n{at_boot}");
+    units.install("redis-server", &redis);
+    let group = format!(
+        "[Unit]\nWants=postgresql@{version}-one.service postgresql@{version}-two.service\n[Service]\nExecStart=/bin/true\n{at_boot}"
+    );
+    units.install("postgresql", &group);
+    let cluster = "[Unit]\nPartOf=postgresql.service\n[Service]\nExecStart=/bin/sleep 1\n";
+    units.install("postgresql@", cluster);
+    let clusters = format!("/etc/postgresql/{version}");
+    units.everywhere(&format!(
+        "printf 'port 6380\\ndir /srv/shop' >/etc/shop.conf; echo 'dir /srv/other' >/etc/packaged.conf
+         for it in one:5441 two:5442; do name=${{it%:*}}; mkdir -p {clusters}/$name /srv/$name
+             printf \"data_directory='/srv/$name'\\nport=${{it#*:}}\\n\" >{clusters}/$name/postgresql.conf
+         done; systemctl enable redis-server postgresql"
+    ));
+    let resource = |kind: &str, parameters: &[(&str, &str)]| {
+        let pairs = parameters.iter().map(|(name, value)| {
+            format!(r#"<nvpair id="{kind}-{name}" name="{name}" value="{value}"/>"#)
+        });
+        let pairs = Vec::from_iter(pairs).concat();
+        format!(
+            r#"<primitive id="{kind}" class="ocf" provider="systole" type="{kind}"><instance_attributes id="{kind}-p">{pairs}</instance_attributes><meta_attributes id="{kind}-m"><nvpair id="{kind}-managed" name="is-managed" value="false"/></meta_attributes></primitive>"#
+        )
+    };
+    let config = format!("{clusters}/two/postgresql.conf");
+    units.0.configure(
+        &(resource("redis", &[("config", "/etc/shop.conf")])
+            + &resource("postgresql", &[("pgdata", "/srv/two"), ("config", &config)])),
+    );
+    let compare = || units.0.sh(NODES[0], "systole compare").text;
+    let told = compare();
+    for unrelated in ["disable redis", "disable postgresql", "-one"] {
+        assert!(!told.contains(unrelated), "{told}");
+    }
+    tests::assert_has(&told, &format!("{clusters}/two/start.conf"));
+    units.everywhere(&format!(
+        "printf '\\nport 6380' >>/etc/packaged.conf; echo port=5442 >>{clusters}/one/postgresql.conf"
+    ));
+    let told = compare();
+    tests::assert_has(&told, "systemctl disable redis-server");
+    tests::assert_has(&told, &format!("{clusters}/one/start.conf"));
+}

@@ -1,6 +1,6 @@
 //! Finds what would start a unit at boot: its own links, those that a generator makes, its sockets, and the units that pull it in.
 
-use super::{inventory::Remark, machine::Unit};
+use super::{instances, inventory::Remark, machine::Unit};
 
 /// The targets that every boot reaches.
 const BOOT_TARGETS: &str =
@@ -76,7 +76,10 @@ fn starter(name: &str, unit: &Unit, group: &str, owner: Owner, ask: Ask<'_>) -> 
              ConditionPathExists=/run/systemd/system/{}.d/{CLUSTER_FILE}",
             if group.is_empty() { unit.id() } else { group }
         ),
-        Owner::Package => format!("take {name} out of the dependencies of {puller}"),
+        Owner::Package => match instances::start_file(name) {
+            Some(file) => format!("echo manual >{file}; systemctl daemon-reload"),
+            None => format!("take {name} out of the dependencies of {puller}"),
+        },
     };
     Some(remark(format!(" because {puller} pulls it in"), next))
 }
@@ -134,6 +137,17 @@ mod tests {
         assert!(
             shared.ends_with("/vpn@a.service.d/50-systole.conf"),
             "{shared}"
+        );
+    }
+
+    #[test]
+    fn one_of_debians_postgresql_clusters_is_kept_from_starting_alone() {
+        let both = "postgresql@15-a-b.service postgresql@15-main.service";
+        let group = format!("postgresql.service;{ENABLED};Wants={both};ConsistsOf={both}");
+        let own = "postgresql@15-a-b.service;WantedBy=postgresql.service";
+        assert_eq!(
+            remedies(Owner::Package, &[own, &group]),
+            "echo manual >/etc/postgresql/15/a-b/start.conf; systemctl daemon-reload"
         );
     }
 

@@ -4,7 +4,7 @@ use super::{
     adoption::Server,
     boot::{self, Owner},
     databases::Database,
-    durability,
+    durability, instances,
     machine::{self, Unit},
     rivals, survey, switch_over,
 };
@@ -324,14 +324,6 @@ impl Need {
         device.is_some_and(|device| device.starts_with(config::DRBD_DEVICES))
     }
 
-    /// The units as which distributions would start the same server.
-    fn rivals(&self) -> Vec<String> {
-        match self.agent.starts_with("ocf:") {
-            true => rivals::of(self.kind(), |name| self.parameter(name)),
-            false => Vec::new(),
-        }
-    }
-
     fn has_folder(&self) -> bool {
         self.agent.starts_with("ocf:") && rivals::WITH_FOLDER.contains(&self.kind())
     }
@@ -461,7 +453,7 @@ impl Taker {
                 self.parameter(need, &name, &path, false);
             }
         }
-        for (name, unit) in self.units(need.rivals()) {
+        for (name, unit) in self.rivals(need) {
             self.not_at_boot(&name, &unit, Owner::Package);
         }
         if need.is_redis() && need.is_promotable {
@@ -471,7 +463,11 @@ impl Taker {
 
     /// A Sentinel that was only stopped comes back at the next boot. It may be meant for another Redis, so this is a warning.
     fn no_sentinel(&mut self, need: &Need) {
-        for name in rivals::sentinels(Path::new("/etc/systemd/system")) {
+        for name in rivals::sentinels(Path::new(rivals::LINKS)) {
+            let unit = self.ask_systemd(&name);
+            if unit.is_some_and(|it| instances::is_other_sentinel(&need.parameters, &it)) {
+                continue;
+            }
             self.remarks.insert(durability::warning(
                 format!("systemd starts {name} at every boot, and a Sentinel that manages {} would undo what the cluster does", need.id),
                 format!("systemctl disable --now {name}"),
@@ -616,12 +612,36 @@ impl Taker {
         Unit::of(&self.runner.config().systemctl, unit)
     }
 
+    /// The packaged units that would start the same server as a resource, or take its port or its data.
+    fn rivals(&mut self, need: &Need) -> Vec<(String, Unit)> {
+        if !need.agent.starts_with("ocf:") {
+            return Vec::new();
+        }
+        let mut names = rivals::of(need.kind(), |name| need.parameter(name));
+        names.extend(rivals::instances(need.kind()));
+        let mut units = self.units(names);
+        match need.kind() {
+            "redis" => units.retain(|(_, it)| !instances::is_other_redis(&need.parameters, it)),
+            "pgsql" | "postgresql" => {
+                let mut paths = self.defaults(need);
+                paths.extend(need.paths.clone());
+                let setting = |pg_ctl: &Path, data: &Path, config: Option<&PathBuf>, name: &str| {
+                    need.look(|| machine::postgresql_setting(pg_ctl, data, config, name).ok())
+                };
+                let port = need.parameter("pgport");
+                units.retain(|(_, it)| !instances::is_other_postgresql(&paths, port, it, &setting));
+            }
+            _ => {}
+        }
+        units
+    }
+
     /// Those of these units that exist, without the aliases of earlier ones.
     fn units(&self, names: Vec<String>) -> Vec<(String, Unit)> {
         let (names, mut files) = (names.into_iter(), BTreeSet::new());
         let units = names.filter_map(|name| self.ask_systemd(&name).map(|unit| (name, unit)));
         units
-            .filter(|(_, unit)| files.insert(unit.file()))
+            .filter(|(_, unit)| files.insert((unit.file(), unit.id().to_owned())))
             .collect()
     }
 
@@ -644,7 +664,10 @@ impl Taker {
 
     fn not_running(&mut self, need: &Need) {
         let own = need.agent.strip_prefix("systemd:");
-        let units = self.units(own.map_or_else(|| need.rivals(), |it| vec![it.to_owned()]));
+        let units = match own {
+            Some(name) => self.units(vec![name.to_owned()]),
+            None => self.rivals(need),
+        };
         for (name, _) in units.iter().filter(|(_, unit)| unit.is_active()) {
             self.remarks.insert(Remark {
                 fails: false,

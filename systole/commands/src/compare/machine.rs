@@ -219,7 +219,7 @@ impl Unit {
     /// Returns `None` if the unit does not exist or is masked, or systemd is not running.
     pub(super) fn of(systemctl: &Path, name: &str) -> Option<Self> {
         let wanted = "--property=LoadState,ActiveState,UnitFileState,FragmentPath,DropInPaths,ExecStart,MainPID,Restart,Id,ConsistsOf,\
-                      SourcePath,TriggeredBy,Wants,Requires,WantedBy,RequiredBy,UpheldBy";
+                      Environment,SourcePath,TriggeredBy,Wants,Requires,WantedBy,RequiredBy,UpheldBy";
         let unit = Self(output(
             Command::new(systemctl).args(["show", wanted, "--", name]),
         ));
@@ -284,6 +284,19 @@ impl Unit {
         let mut words = self.property("ExecStart").split_whitespace();
         let path = Path::new(words.find_map(|word| word.strip_prefix("path="))?);
         path.is_absolute().then_some(path)
+    }
+
+    /// The words of its command line after the program.
+    pub(super) fn arguments(&self) -> Vec<&str> {
+        let words = self.property("ExecStart").split_whitespace();
+        let words = words.skip_while(|it| !it.starts_with("argv[]=")).skip(1);
+        words.take_while(|it| *it != ";").collect()
+    }
+
+    /// The value that its `Environment=` gives a variable.
+    pub(super) fn variable(&self, name: &str) -> Option<&str> {
+        let mut pairs = self.property("Environment").split_whitespace();
+        pairs.find_map(|it| it.strip_prefix(name)?.strip_prefix('='))
     }
 
     fn property(&self, name: &str) -> &str {

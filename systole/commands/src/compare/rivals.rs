@@ -1,8 +1,11 @@
 //! Names the units as which Debian, Red Hat and SUSE would start the server of a resource agent.
 
+use super::instances;
 use ocf_runner::KnownProgram;
 use std::{fs, path::Path};
 
+/// The folder in which `systemctl enable` makes its links.
+pub(super) const LINKS: &str = "/etc/systemd/system";
 /// The parameters by which agents name the configuration of their server.
 const CONFIGURATION: [&str; 2] = ["config", "config_dir"];
 /// The agents whose server's configuration is a whole folder that is the same on all nodes.
@@ -47,6 +50,29 @@ pub(super) fn of<'p>(kind: &str, parameter: impl Fn(&str) -> Option<&'p str>) ->
 /// The units of Sentinel that a target wants. Their names vary: `redis-sentinel`, `valkey-sentinel`, `redis6-sentinel`, an instance such
 /// as `redis-sentinel@shop`, or just `sentinel`. `folder` is the one in which `systemctl enable` makes its links.
 pub(super) fn sentinels(folder: &Path) -> Vec<String> {
+    enabled(folder, is_sentinel)
+}
+
+/// The instances that this node has of the packaged server of an agent, whatever they serve.
+pub(super) fn instances(kind: &str) -> Vec<String> {
+    match kind {
+        "pgsql" | "postgresql" => {
+            let mut found = instances::debian_clusters();
+            found.extend(enabled(Path::new(LINKS), |it| {
+                let version = it.strip_prefix("postgresql-");
+                version.is_some_and(|it| it.parse::<u8>().is_ok())
+            }));
+            found
+        }
+        "redis" => enabled(Path::new(LINKS), |it| {
+            let name = it.split('@').next().unwrap_or(it);
+            ["redis", "valkey"].contains(&name.trim_end_matches("-server"))
+        }),
+        _ => Vec::new(),
+    }
+}
+
+fn enabled(folder: &Path, is_meant: fn(&str) -> bool) -> Vec<String> {
     let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
     let wants = entries(folder).map(|it| it.path());
     let wants = wants.filter(|it| {
@@ -55,7 +81,7 @@ pub(super) fn sentinels(folder: &Path) -> Vec<String> {
     });
     let files = wants.flat_map(|it| entries(&it)).map(|it| it.file_name());
     let units = files.filter_map(|it| Some(it.to_str()?.strip_suffix(".service")?.to_owned()));
-    let mut found = Vec::from_iter(units.filter(|it| is_sentinel(it)));
+    let mut found = Vec::from_iter(units.filter(|it| is_meant(it)));
     found.sort();
     found.dedup();
     found
