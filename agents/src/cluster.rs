@@ -12,7 +12,7 @@ use client::{
 };
 use crmd_core::{
     copies::{self, Advice, Report, State},
-    request::Request,
+    v2::{NodeView, Request},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -210,8 +210,8 @@ impl Cluster {
 
     /// The same for every node.
     pub(crate) fn all_addresses(&mut self) -> BTreeMap<String, Vec<String>> {
-        let state = self.source.live().ok().and_then(|it| it.state().ok());
-        let members = state.into_iter().flat_map(|state| state.members);
+        let state = self.source.live().ok().and_then(|it| it.view().ok());
+        let members = state.into_iter().flat_map(NodeView::into_members);
         members
             .map(|it| (it.node.to_string(), it.addresses))
             .collect()
@@ -240,13 +240,9 @@ impl Cluster {
 
     /// Erases the failures of the agent's primitive on a node.
     pub(crate) fn clean_up(&mut self, node: &str) -> Result<(), String> {
-        let request = Request::Cleanup {
-            resource: Some(self.id.clone()),
-            node: Some(node.into()),
-            failed_only: true,
-        };
+        let request = Request::cleanup(Some(self.id.clone()), Some(node.into()), true);
         let daemon = self.source.live().map_err(|failure| failure.text)?;
-        let answer = daemon.call(&request, Some(LIMIT));
+        let answer = daemon.request(&request, Some(LIMIT));
         answer.map(drop).map_err(|error| error.to_string())
     }
 
@@ -300,12 +296,9 @@ impl Cluster {
             return Ok(());
         }
         if let Source::Live(daemon) = &mut self.source {
-            let request = Request::Attribute {
-                node: node.into(),
-                name: name.to_owned(),
-                value: value.map(str::to_owned),
-            };
-            let answer = daemon.call(&request, Some(LIMIT));
+            let request =
+                Request::attribute(node.into(), name.to_owned(), value.map(str::to_owned));
+            let answer = daemon.request(&request, Some(LIMIT));
             return answer.map(drop).map_err(|error| error.to_string());
         }
         let own = self.names().into_iter().find(|(_, name)| *name == node);

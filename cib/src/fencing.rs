@@ -187,8 +187,12 @@ impl Mode {
     }
 }
 
-/// What an intent is for. That is part of its id, which every version stores and hands on unchanged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Why a node is fenced or switched on.
+///
+/// An order has its purpose in a field. The id of the intent has it too, because release 0.6.0 reads it there, and because the log and
+/// the calls between fencing daemons have no such field.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Purpose {
     /// A person or a program has asked for it.
@@ -201,6 +205,9 @@ pub enum Purpose {
     EndOfReboot,
     /// stonithd switches on what an earlier run of it has left off.
     LeftOff,
+    /// The sender does not say, or names a purpose that only a later version knows.
+    #[serde(other)]
+    Unknown,
 }
 
 impl Purpose {
@@ -212,6 +219,7 @@ impl Purpose {
             Self::Resources => ("", ":resources"),
             Self::EndOfReboot => ("", "-on"),
             Self::LeftOff => ("owed-", ""),
+            Self::Unknown => ("", ""),
         }
     }
 

@@ -27,6 +27,7 @@ pub mod remote;
 pub mod rooms;
 pub mod routes;
 pub mod schema;
+mod secret_files;
 pub mod secrets;
 pub mod store;
 mod suggest;

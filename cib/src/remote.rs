@@ -4,6 +4,8 @@ mod compat;
 
 pub use compat::{secrets_for, without_passwords};
 
+pub use crate::secret_files::SecretFile;
+
 use crate::{Element, options::resource::REMOTE_NODE};
 use std::collections::BTreeMap;
 

@@ -15,7 +15,7 @@
 mod forms;
 mod records;
 
-use crate::Element;
+use crate::{Element, secret_files::SecretFile};
 use sha2::{Digest, Sha256};
 use std::{collections::BTreeSet, fmt::Write as _};
 
@@ -103,7 +103,8 @@ pub fn referenced(document: &Element) -> BTreeSet<Secret> {
         .flat_map(Element::descendants)
         .filter(|e| e.name() == "nvpair");
     let secrets = pairs.filter_map(|e| Secret::of(e.attr("name")?, e.attr("value")?));
-    secrets.collect()
+    let listed = SecretFile::listed_in(document).filter_map(|it| Secret::of(it.name, it.value));
+    secrets.chain(listed).collect()
 }
 
 /// Returns whether a file name is that of a secret.

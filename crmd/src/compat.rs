@@ -1,10 +1,12 @@
 //! The forms in which release 0.5.0 and earlier ones make the calls of [`crmd_core::v2::calls`]. Nothing else in crmd knows them.
 
 use crmd_core::{
-    command::FenceOrder,
     level::Level,
     sides::{INVITATION_HEADER, Report, TOKEN_HEADER},
-    v2::calls::{Answer, ToMember},
+    v2::{
+        FenceOrder,
+        calls::{Answer, ToMember},
+    },
 };
 use proto::{
     fencing::{FenceRequest, fencing_client::FencingClient},

@@ -31,7 +31,7 @@ use crmd_core::{
     command::Severity,
     input::ClientId,
     sides::Standing,
-    v2::{Command, Entry, Input, Message, Response},
+    v2::{Command, Entry, FenceOrder, Input, Response},
 };
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use tokio::sync::{oneshot, watch};
@@ -270,7 +270,7 @@ impl Driver {
             }
             Event::MayRejoin { reply } => answer(reply, self.node.may_rejoin()),
             Event::Snapshot { reply } => answer(reply, self.node.snapshot()),
-            Event::View { reply } => answer(reply, self.node.view(self.now())),
+            Event::View { reply } => answer(reply, self.node.full_view(self.now())),
             Event::ParametersInUse { reply } => answer(reply, self.node.parameters_in_use()),
             Event::Figures { reply } => answer(reply, self.node.figures(self.now())),
             Event::Recovered => {
@@ -296,6 +296,8 @@ impl Driver {
                     entry,
                     Entry::MemberAdded(_)
                         | Entry::MemberMoved(_)
+                        | Entry::MemberJoined(_)
+                        | Entry::MemberReaddressed(_)
                         | Entry::MemberRemoved { .. }
                         | Entry::TokenUsed { .. }
                         | Entry::TokenMade { .. }
@@ -333,7 +335,7 @@ impl Driver {
         let effects = &mut self.effects;
         match command {
             Command::Send { to, message, .. } => {
-                if matches!(message, Message::Beat(_)) {
+                if message.is_heartbeat() {
                     effects.raft.pace().beaten();
                 }
                 effects.links.send(&to, message);
@@ -407,8 +409,12 @@ impl Driver {
                 order,
                 without,
                 is_resumed,
+                extension,
                 ..
-            } => effects.fencing.execute(order, without, is_resumed),
+            } => {
+                let order = FenceOrder::joined(order, extension);
+                effects.fencing.execute(order, without, is_resumed);
+            }
             Command::Sides(standing) => {
                 self.standing = Some(*standing);
                 self.publish_standing();

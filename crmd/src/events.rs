@@ -6,8 +6,7 @@ use crmd_core::{
     command::{ExecId, RunId},
     input::ClientId,
     metrics::Figures,
-    v2::{Input, Request, Response},
-    view::NodeView,
+    v2::{Input, NodeView, Request, Response},
 };
 use scheduler::Decision;
 use tokio::sync::{mpsc, oneshot, watch};

@@ -6,12 +6,11 @@ use crate::{
 };
 use cib::fencing::Action;
 use crmd_core::{
-    command::FenceOrder,
     entry::Grade,
     ids::NodeName,
     input::{DeviceSays, FenceOutcome},
     v2::{
-        Input,
+        FenceOrder, Input,
         calls::{Answer, ToFencer},
     },
 };
@@ -164,7 +163,7 @@ impl Fencing {
                 return FenceOutcome::Unreachable { reason };
             }
         };
-        let call = ToFencer::execute(order.clone(), without.clone(), is_resumed);
+        let call = ToFencer::fence(order.clone(), without.clone(), is_resumed);
         let answer = match calls::call(channel.clone(), &call).await.transpose() {
             Some(answer) => answer,
             None => compat::execute(channel, order, &without, is_resumed).await,

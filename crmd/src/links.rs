@@ -111,7 +111,7 @@ impl Links {
 
     /// Sends a message: a beat over every link (only the newest), anything else in order over the main connection.
     pub(crate) fn send(&self, to: &NodeName, message: Message) {
-        let is_beat = matches!(message, Message::Beat(_));
+        let is_beat = message.is_heartbeat();
         // A request or a copy of the state can take minutes on a narrow link; answers and orders must not wait that long.
         let is_unordered = matches!(message, Message::Forward { .. } | Message::State { .. });
         let body = match serde_json::to_vec(&message) {

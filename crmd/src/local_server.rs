@@ -106,6 +106,10 @@ impl Client {
     /// # Errors
     /// The daemon has stopped or is stopping.
     pub async fn view(&self) -> Result<NodeView, Status> {
+        self.full_view().await.map(NodeView::from)
+    }
+
+    async fn full_view(&self) -> Result<crmd_core::v2::NodeView, Status> {
         let (reply, answer) = oneshot::channel();
         self.calls.send(Event::View { reply })?;
         let mut view = answer.await.map_err(|_| ending())?;
@@ -426,8 +430,12 @@ impl Local for Client {
     }
 
     async fn state(&self, request: Request<StateRequest>) -> Result<Response<StateReply>, Status> {
-        transport::local::caller(request.extensions())?;
-        let view = self.view().await?;
+        let caller = transport::local::caller(request.extensions())?;
+        let mut view = self.full_view().await?;
+        // The reports name resources and devices, which access control lists may hide from this caller.
+        if !transport::local::is_free(&caller) {
+            view.reports = None;
+        }
         let state = serde_json::to_vec(&view).map_err(|e| Status::internal(e.to_string()))?;
         Ok(Response::new(StateReply { state }))
     }

@@ -16,7 +16,8 @@ use std::{
 };
 use stonithd_core::{
     Call, CallResult, ClientId, Fencer, HistoryState, Input, PowerSource, Registration, Reply,
-    Request, Severity, Verb, v2::Command,
+    Severity, Verb,
+    v2::{Command, Job},
 };
 use tokio::{
     sync::{mpsc, oneshot},
@@ -36,7 +37,7 @@ pub(crate) enum Event {
     Input(Input),
     /// A fencing request, and where its reply goes.
     Request {
-        request: Request,
+        job: Job,
         /// It comes from crmd or root on this node. Only then does its term bar orders of earlier terms.
         is_trusted: bool,
         reply: oneshot::Sender<Reply>,
@@ -197,18 +198,17 @@ impl Driver {
         match event {
             Event::Input(input) => self.fencer.handle(self.clock.now(), input),
             Event::Request {
-                mut request,
+                mut job,
                 is_trusted,
                 reply,
             } => {
                 if !is_trusted {
-                    request.term = request.term.min(self.fencer.term());
+                    job.request.term = job.term.min(self.fencer.term());
                 }
                 self.last_client += 1;
                 let client = self.last_client;
                 self.waiting.insert(client, reply);
-                self.fencer
-                    .handle(self.clock.now(), Input::Request { client, request });
+                self.fencer.take_job(self.clock.now(), client, job);
             }
             Event::Register {
                 registration,

@@ -31,7 +31,9 @@ use proto::{
     local::{CallRequest, local_client::LocalClient},
 };
 use std::{collections::BTreeMap, net::IpAddr, path::Path, sync::Arc, time::Duration};
-use stonithd_core::{Call, CallResult, Input, Registration, Reply, Request as CoreFenceRequest};
+use stonithd_core::{
+    Call, CallResult, Input, Registration, Reply, Request as CoreFenceRequest, v2::Job,
+};
 use stonithd_plugins::{Route, fault::Fault, routing};
 use tokio::sync::oneshot;
 use tonic::{Extensions, Request, Response, Status, transport::Channel};
@@ -277,11 +279,12 @@ impl Service {
         Ok(())
     }
 
-    /// Carries out an order. `is_resumed`: an earlier coordinator may have given it too.
+    /// Carries out an order. `with_purpose` adds the order's purpose. `is_resumed`: an earlier coordinator may have given the order too.
     async fn carry_out(
         &self,
         extensions: &Extensions,
         order: FenceRequest,
+        with_purpose: impl FnOnce(CoreFenceRequest) -> Job,
         is_resumed: bool,
     ) -> Result<FenceReply, Status> {
         self.authorise_to_act(extensions).await?;
@@ -320,9 +323,10 @@ impl Service {
         {
             return Ok(reply);
         }
+        let job = with_purpose(request);
         let reply = self
             .get(|reply| Event::Request {
-                request,
+                job,
                 is_trusted,
                 reply,
             })
@@ -470,7 +474,7 @@ impl Fencing for Service {
         // This is how crmd of release 0.5.0 marks a resumed order.
         let is_resumed = request.metadata().contains_key(proto::RESUMED_HEADER);
         let (_, extensions, order) = request.into_parts();
-        self.carry_out(&extensions, order, is_resumed)
+        self.carry_out(&extensions, order, Job::from, is_resumed)
             .await
             .map(Response::new)
     }

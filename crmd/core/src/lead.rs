@@ -177,7 +177,7 @@ impl Lead<'_> {
         {
             self.raise_level();
             let member = self.local.facts.identity.member.clone();
-            self.propose(Entry::MemberAdded(member));
+            self.propose(Entry::MemberJoined(member.into()));
         }
     }
 
@@ -345,7 +345,9 @@ impl Lead<'_> {
             | Entry::FeatureLevel { .. }
             | Entry::FenceTook(_)
             | Entry::FencingSeen { .. }
+            | Entry::MemberAdded(_)
             | Entry::MemberMoved(_)
+            | Entry::MemberReaddressed(_)
             | Entry::Miswired(_)
             | Entry::Preferred { .. }
             | Entry::KeysChanged { .. }
@@ -370,7 +372,7 @@ impl Lead<'_> {
                 self.c.proposals.committed("", "holds");
                 self.c.dirty("the configuration changed");
             }
-            Entry::MemberAdded(member) => {
+            Entry::MemberJoined(member) => {
                 self.c.proposals.committed("", "member");
                 let node = member.node.clone();
                 if node != *self.local.facts.me() {

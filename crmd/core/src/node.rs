@@ -26,13 +26,13 @@ use crate::{
         view_change::{pending::Pending, takeover::is_stranded},
     },
     membership::{Event, Reach},
-    message::{Beat, OrderKind},
+    message::OrderKind,
     metrics::Figures,
     settings::Settings,
     sides::Standing,
     state::{Replicated, SnapshotError},
     status::StatusUpdate,
-    v2::{Command, Entry, Input, Message},
+    v2::{Beat, Command, Entry, Input, Message},
     view::NodeView,
 };
 use cib::{Element, fencing::Action};
@@ -148,7 +148,7 @@ impl Node {
         if !broken::is(Breakage::LeaseOutlivesAPause) {
             self.local.set_lease(lease);
         }
-        let input = self.without_what_is_forbidden(input);
+        let input = self.accepted(input);
         let is_routine =
             lease && (self.is_routine(&input) || matches!(input, Input::LogEnds { .. }));
         self.route(input);
@@ -172,15 +172,16 @@ impl Node {
         self.due_ms = self.next_deadline();
     }
 
-    /// Takes from a remote node's message what that may not say.
-    fn without_what_is_forbidden(&self, input: Input) -> Input {
-        match input {
-            Input::Received { from, message } if self.local.facts.state.is_remote(&from) => {
-                let accepted = remote_rights::accepted(&from, message);
-                accepted.map_or(Input::Tick, |message| Input::Received { from, message })
-            }
-            other => other,
-        }
+    /// Translates a message that has an earlier form, and removes from it what a remote node may not say.
+    fn accepted(&self, input: Input) -> Input {
+        let Input::Received { from, message } = input else {
+            return input;
+        };
+        let accepted = match self.local.facts.state.is_remote(&from) {
+            true => remote_rights::accepted(&from, message.meant()),
+            false => Some(message.meant()),
+        };
+        accepted.map_or(Input::Tick, |message| Input::Received { from, message })
     }
 
     /// Checks what holds after every input. For tests and simulators.
@@ -201,7 +202,7 @@ impl Node {
     fn is_routine(&self, input: &Input) -> bool {
         let Input::Received {
             from,
-            message: Message::Beat(beat),
+            message: Message::Heartbeat(beat),
         } = input
         else {
             return false;
@@ -381,7 +382,7 @@ impl Node {
         if !is_with_remote && !self.local.admits(from, &message) {
             return;
         }
-        if !matches!(message, Message::Beat(_)) {
+        if !matches!(message, Message::Heartbeat(_)) {
             let (ms, membership) = (
                 self.local.facts.now.mono_ms,
                 &mut self.local.facts.membership,
@@ -390,7 +391,9 @@ impl Node {
             membership.message_from(ms, from);
         }
         match message {
-            Message::Beat(beat) => self.beat(from, beat),
+            Message::Heartbeat(beat) => self.beat(from, beat),
+            // `accepted` has translated this earlier form.
+            Message::Beat(_) => {}
             Message::StatusDelta {
                 from: before,
                 to,
@@ -600,7 +603,7 @@ impl Node {
                 .applied(facts, entry, &mut self.local.counters, out);
         }
         match entry {
-            Entry::MemberAdded(_)
+            Entry::MemberJoined(_)
             | Entry::MemberRemoved { .. }
             | Entry::TakeoverForgotten { .. } => self.local.peers_changed(),
             Entry::FenceIntent {
@@ -645,7 +648,7 @@ impl Node {
             // Anything it proposed now would be based on a document that differs from everybody else's.
             self.quarantine_step();
         }
-        if configuration || matches!(entry, Entry::MemberAdded(_)) {
+        if configuration || matches!(entry, Entry::MemberJoined(_)) {
             self.local.out.push(Command::Changed {
                 configuration: true,
             });
@@ -990,7 +993,15 @@ impl Node {
         evaluate::version(&self.local.facts.state.cib)
     }
 
-    /// This node's view of itself and the cluster, for people and tests.
+    /// This node's view of itself and the cluster, with what the members report. A remote node does not have their reports.
+    #[must_use]
+    pub fn full_view(&self, now: Now) -> crate::v2::NodeView {
+        let released = self.view(now);
+        let reports = (!self.is_remote()).then(|| self.local.reports(&released));
+        crate::v2::NodeView { released, reports }
+    }
+
+    /// [`Self::full_view`] without the reports, which makes it cheaper.
     pub fn view(&self, now: Now) -> NodeView {
         NodeView {
             node: self.local.facts.me().to_string(),

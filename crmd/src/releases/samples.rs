@@ -21,10 +21,13 @@ use transport::{config::Config, members::List};
 /// Variants that the last release cannot decode. Each may be proposed or sent only once the cluster's feature level
 /// allows it (`crmd_core::level`), or in a new field, which that release skips.
 const BEHIND_A_LEVEL: &[Variant] = &[
+    ("Entry", "MemberJoined"),
+    ("Entry", "MemberReaddressed"),
     ("Entry", "UnprovenTakeover"),
     ("Ground", "quorum-ignored"),
     ("Ground", "two-node"),
     ("Ground", "waited"),
+    ("Message", "Heartbeat"),
 ];
 
 /// A type that is stored or sent.

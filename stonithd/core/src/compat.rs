@@ -1,6 +1,7 @@
-//! The released form of the commands, which cannot grow.
+//! The released forms of the commands and of a request, which cannot grow.
 
-use crate::{AskId, Call, ClientId, Order, RelayId, Reply, RunId, Severity, v2};
+use crate::{AskId, Call, ClientId, Order, RelayId, Reply, Request, RunId, Severity, v2};
+use cib::fencing::Purpose;
 use std::collections::BTreeSet;
 
 /// The released form of [`v2::Command`], which describes the variants.
@@ -53,5 +54,17 @@ impl v2::Command {
             Self::Log { severity, text } => Command::Log { severity, text },
             Self::PowerOnFailed { .. } => return None,
         })
+    }
+}
+
+/// Reads the purpose from the id. Release 0.6.0 names no purpose, and neither does the call by which one fencing daemon relays a request
+/// to another.
+impl From<Request> for v2::Job {
+    fn from(request: Request) -> Self {
+        let id = request.whole_intent();
+        let purpose = Purpose::of(id).unwrap_or(Purpose::Unknown);
+        let reboot = id.strip_suffix(&Purpose::EndOfReboot.id(""));
+        let ends_reboot = reboot.map(str::to_owned);
+        Self::new(request, purpose, ends_reboot)
     }
 }

@@ -18,17 +18,14 @@ use crate::{
     credentials::Corrections,
     device::{Device, HostCheck, OutOfService, Verb},
     history::{Entry, History},
-    input::{CallResult, ClientId, Input, Now, Reply, Request},
+    input::{CallResult, ClientId, Input, Job, Now, Reply, Request},
     operation::{Attempt, Next, Operation, Step},
     registrations::{Registration, Registrations},
     registry::{self, Problem, Registry},
     settings::Settings,
 };
 use calls::Calls;
-use cib::{
-    ByNode,
-    fencing::{Action, Purpose},
-};
+use cib::{ByNode, fencing::Action};
 use debts::Debts;
 pub use paths::{DeviceChecks, FencingPath};
 pub use power::PowerSource;
@@ -73,7 +70,7 @@ pub struct Fencer {
     operations: BTreeMap<OperationId, Operation>,
     debts: Debts,
     /// Requests that wait for another operation on the same target.
-    waiting: VecDeque<(ClientId, Request)>,
+    waiting: VecDeque<(ClientId, Job)>,
     calls: Calls,
     history: History,
     commands: VecDeque<Command>,
@@ -125,7 +122,7 @@ impl Fencer {
             Input::Tick => {}
             Input::Configuration(cib) => self.configure(&cib),
             Input::Register(registration) => self.register(registration),
-            Input::Request { client, request } => self.request(now, client, request),
+            Input::Request { client, request } => self.request(now, client, request.into()),
             Input::Called { run, result } => self.called(now, run, result),
             Input::Offered { ask, offer } => self.offered(now, ask, offer),
             Input::AskEnded { ask } => self.ask_ended(now, ask),
@@ -148,6 +145,18 @@ impl Fencer {
                 *known = (raft_id, number).max(*known);
             }
         }
+        self.progress(now);
+    }
+
+    /// Handles a request for fencing. The reply goes to `client`.
+    pub fn take_job(&mut self, now: Now, client: ClientId, job: Job) {
+        self.now_s = now.wall_s;
+        self.request(now, client, job);
+        self.progress(now);
+    }
+
+    /// Does what has become due or possible. It follows every input.
+    fn progress(&mut self, now: Now) {
         self.expire(now);
         self.forget_what_is_paid();
         self.start_calls(now);
@@ -388,7 +397,7 @@ impl Fencer {
         }
     }
 
-    fn request(&mut self, now: Now, client: ClientId, request: Request) {
+    fn request(&mut self, now: Now, client: ClientId, request: Job) {
         if let Err(reason) = self.check(&request) {
             self.refuse(client, &request, reason);
             return;
@@ -472,10 +481,10 @@ impl Fencer {
     }
 
     /// Returns the answer to the order that ends a reboot, if this daemon has carried out that reboot up to its "on".
-    fn switched_on_before(&self, request: &Request) -> Option<Reply> {
+    fn switched_on_before(&self, request: &Job) -> Option<Reply> {
         let mut entries = self.history.entries();
         let last = entries.find(|e| e.target == request.target)?;
-        let is_its_reboot = Purpose::EndOfReboot.id(&last.intent) == request.whole_intent()
+        let is_its_reboot = request.ends_reboot.as_ref() == Some(&last.intent)
             && Action::of(&last.action) == Action::Reboot;
         let has_ended_here = last.by_node == self.node && last.reason.is_empty();
         last.success().filter(|_| is_its_reboot && has_ended_here)
@@ -485,7 +494,7 @@ impl Fencer {
         self.operations.values().any(|o| o.holds_up(request))
     }
 
-    fn begin(&mut self, now: Now, client: Option<ClientId>, request: Request) {
+    fn begin(&mut self, now: Now, client: Option<ClientId>, request: Job) {
         let attempts = self.plan(&request);
         let first = match attempts.front() {
             Some(Attempt::Level(ids)) => ids.first().and_then(|id| self.registry.devices.get(id)),

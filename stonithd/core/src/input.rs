@@ -31,7 +31,7 @@ pub enum Input {
     Configuration(cib::Element),
     /// A person changes what is registered with this daemon only. It must pass [`crate::Fencer::check_registration`].
     Register(Registration),
-    /// A request for fencing.
+    /// A request for fencing whose purpose is read from its id. [`crate::Fencer::take_job`] takes one that names its purpose.
     Request {
         /// Where the reply goes.
         client: ClientId,
@@ -128,9 +128,37 @@ impl Request {
     pub(crate) fn action(&self) -> Action {
         Action::of(&self.action)
     }
+}
 
-    pub(crate) fn purpose(&self) -> Option<Purpose> {
-        Purpose::of(self.whole_intent())
+/// A [`Request`] with its purpose. It dereferences to the request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Job {
+    /// What is to be done.
+    pub request: Request,
+    /// Why it is to be done.
+    pub purpose: Purpose,
+    /// The intent of the reboot whose target is to be switched on again, if the sender knows that reboot.
+    pub ends_reboot: Option<String>,
+}
+
+impl Job {
+    /// Gives a request its purpose.
+    #[must_use]
+    pub fn new(request: Request, purpose: Purpose, ends_reboot: Option<String>) -> Self {
+        Self {
+            request,
+            purpose,
+            ends_reboot,
+        }
+    }
+}
+
+impl std::ops::Deref for Job {
+    type Target = Request;
+
+    fn deref(&self) -> &Request {
+        &self.request
     }
 }
 

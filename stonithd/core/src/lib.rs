@@ -42,5 +42,5 @@ pub use topology::Topology;
 
 /// The successors of released types. They can grow.
 pub mod v2 {
-    pub use crate::command::Command;
+    pub use crate::{command::Command, input::Job};
 }

@@ -2,14 +2,14 @@
 
 use crate::{
     device::Verb,
-    input::{AskId, ClientId, Grade, Offer, RelayId, Request, RunId},
+    input::{AskId, ClientId, Grade, Job, Offer, RelayId, Request, RunId},
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// A running operation.
 #[derive(Debug)]
 pub(crate) struct Operation {
-    pub(crate) request: Request,
+    pub(crate) request: Job,
     /// Clients that wait for the answer. There are several if the same request came more than once.
     pub(crate) clients: Vec<ClientId>,
     pub(crate) started_ms: u64,

@@ -1,14 +1,15 @@
 //! Serves the calls of [`ToFencer`], which only programs on this node may make.
 
 use super::{Callers, Service};
-use crmd_core::{
-    command::FenceOrder,
-    v2::calls::{Answer, ToFencer},
+use crmd_core::v2::{
+    FenceOrder,
+    calls::{Answer, ToFencer},
 };
 use proto::{
     calls::{Body, calls_server::Calls},
     fencing::FenceRequest,
 };
+use stonithd_core::v2::Job;
 use tonic::{Request, Response, Status};
 use transport::calls;
 
@@ -27,10 +28,19 @@ impl Calls for Service {
                 order,
                 without,
                 is_resumed,
+                extension,
                 ..
             } => {
+                let order = FenceOrder::joined(order, extension);
+                let (purpose, ends_reboot) = (order.purpose, order.ends_reboot.clone());
+                let with_purpose = |request| Job::new(request, purpose, ends_reboot);
                 let reply = self
-                    .carry_out(extensions, request_of(order, &without), is_resumed)
+                    .carry_out(
+                        extensions,
+                        request_of(order, &without),
+                        with_purpose,
+                        is_resumed,
+                    )
                     .await?;
                 Answer::fenced(
                     reply.done.then_some(reply.grade),

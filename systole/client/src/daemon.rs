@@ -4,8 +4,8 @@ use crate::exit;
 use cib::Element;
 use crmd_core::{
     request::{self, Refusal, RefusalKind},
-    v2::{Request, Response},
-    view::NodeView,
+    v2::{NodeView, Reports, Request, Response},
+    view,
 };
 use proto::local::{
     CallRequest, QueryRequest, RecordedRequest, StateRequest, WatchRequest,
@@ -375,11 +375,34 @@ impl Daemon {
     ///
     /// # Errors
     /// The daemon does not answer.
-    pub fn state(&mut self) -> Result<NodeView, DaemonError> {
+    pub fn view(&mut self) -> Result<NodeView, DaemonError> {
         let answer = self.ask(true, |mut client| async move {
             client.state(StateRequest {}).await
         })?;
         serde_json::from_slice(&answer.state).map_err(|e| DaemonError::Answer(e.to_string()))
+    }
+
+    /// The released form of [`Self::view`].
+    ///
+    /// # Errors
+    /// The daemon does not answer.
+    pub fn state(&mut self) -> Result<view::NodeView, DaemonError> {
+        self.view().map(view::NodeView::from)
+    }
+
+    /// Returns what the members report. If the daemon's view has no reports, a second request fetches them within `limit`.
+    ///
+    /// # Errors
+    /// The daemon does not answer, or access control lists apply to this user.
+    pub fn reports(&mut self, limit: Option<Duration>) -> Result<Reports, DaemonError> {
+        let mut view = self.view()?;
+        if let Some(reports) = view.reports.take() {
+            return Ok(reports);
+        }
+        match self.request(&Request::PrivateAttributes, limit)? {
+            Response::PrivateAttributes(all) => Ok(Reports::from_attributes(&view, &all)),
+            other => Err(DaemonError::Answer(format!("{other:?}"))),
+        }
     }
 
     /// [`Self::ask_recorder`] without details.

@@ -15,7 +15,7 @@ use cib::{
     schema::{self, Problem, Severity},
     store,
 };
-use crmd_core::request::{CibChange, Request};
+use crmd_core::{request::CibChange, v2::Request};
 use flate2::read::MultiGzDecoder;
 use std::{
     env, fs,
@@ -157,7 +157,7 @@ impl Source {
                     origin: origin(),
                 };
                 let request = Request::Cib(change);
-                match daemon.call(&request, limit).map_err(of_daemon) {
+                match daemon.request(&request, limit).map_err(of_daemon) {
                     Ok(_) => Ok(()),
                     Err(failure) => Err(match &operation.element {
                         Some(element) if failure.code == exit::EXISTS => {
@@ -247,12 +247,12 @@ impl Source {
                 self.apply(&edit)
             }
             Self::Live(daemon) => {
-                let request = Request::Attribute {
-                    node: node.name.as_str().into(),
-                    name: name.to_owned(),
-                    value: value.map(str::to_owned),
-                };
-                daemon.call(&request, None).map(drop).map_err(of_daemon)
+                let request = Request::attribute(
+                    node.name.as_str().into(),
+                    name.to_owned(),
+                    value.map(str::to_owned),
+                );
+                daemon.request(&request, None).map(drop).map_err(of_daemon)
             }
         }
     }
@@ -271,13 +271,13 @@ impl Source {
         let Self::Live(daemon) = self else {
             return self.set_transient(node, name, value);
         };
-        let request = Request::DampenedAttribute {
-            node: node.name.as_str().into(),
-            name: name.to_owned(),
-            value: value.map(str::to_owned),
+        let request = Request::dampened_attribute(
+            node.name.as_str().into(),
+            name.to_owned(),
+            value.map(str::to_owned),
             delay_ms,
-        };
-        daemon.call(&request, None).map(drop).map_err(of_daemon)
+        );
+        daemon.request(&request, None).map(drop).map_err(of_daemon)
     }
 
     /// Returns the node with this name or number, or the caller's own if none is given.

@@ -11,7 +11,7 @@ use client::{
     names,
     source::{Source, of_daemon},
 };
-use crmd_core::request::{RefusalKind, Request};
+use crmd_core::{request::RefusalKind, v2::Request};
 use ocf_runner::metadata::Metadata;
 use std::time::Duration;
 
@@ -217,26 +217,18 @@ pub(crate) fn set_transient(
     name: &str,
     value: Option<String>,
 ) -> Result<(), Failure> {
-    let request = Request::Attribute {
-        node: node.into(),
-        name: name.to_owned(),
-        value,
-    };
+    let request = Request::attribute(node.into(), name.to_owned(), value);
     source
         .live()?
-        .call(&request, None)
+        .request(&request, None)
         .map(drop)
         .map_err(of_daemon)
 }
 
 /// Erases the history and the fail counts of a resource that is no longer configured.
 pub(crate) fn forget(source: &mut Source, resource: &str) -> Result<(), Failure> {
-    let request = Request::Cleanup {
-        resource: Some(resource.to_owned()),
-        node: None,
-        failed_only: false,
-    };
-    match source.live()?.call(&request, None) {
+    let request = Request::cleanup(Some(resource.to_owned()), None, false);
+    match source.live()?.request(&request, None) {
         Err(DaemonError::Refused(refusal)) if refusal.kind == RefusalKind::NotFound => Ok(()),
         answer => answer.map(drop).map_err(of_daemon),
     }
@@ -244,7 +236,7 @@ pub(crate) fn forget(source: &mut Source, resource: &str) -> Result<(), Failure>
 
 /// Waits for the cluster to have nothing left to do, at most for `limit`.
 pub(crate) fn is_idle(source: &mut Source, limit: Duration) -> Result<bool, Failure> {
-    match source.live()?.call(&Request::WaitIdle, Some(limit)) {
+    match source.live()?.request(&Request::WaitIdle, Some(limit)) {
         Err(DaemonError::Refused(refusal)) if refusal.kind == RefusalKind::TimedOut => Ok(false),
         answer => answer.map(|_| true).map_err(of_daemon),
     }

@@ -214,7 +214,7 @@ impl Outlook {
             return Err(Failure::new(exit::UNSAFE, text));
         }
         let view = View::of(&cib, now_s);
-        let plan = Plan::of(fault, &view, &source.live()?.state().map_err(of_daemon)?)?;
+        let plan = Plan::of(fault, &view, &source.live()?.view().map_err(of_daemon)?)?;
         let forecast = Forecast::of(&cib, &plan.effect(now_s), now_s)?;
         plan.check(&forecast)?;
         traces::check_means(&plan.act, source.live()?.config())?;

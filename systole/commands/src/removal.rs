@@ -15,7 +15,7 @@ use client::{
     Failure, exit, nodes,
     source::{Source, of_daemon},
 };
-use crmd_core::request::Request;
+use crmd_core::v2::Request;
 use std::{
     collections::BTreeSet,
     time::{Duration, Instant},
@@ -111,7 +111,7 @@ fn kept_by_agent(primitive: &Element) -> impl Iterator<Item = String> {
 
 /// A removal ends with a clean-up. Whoever is denied that is also denied this request, and must not get to stop the resources first.
 fn check_rights(source: &mut Source) -> Result<(), Failure> {
-    let answer = source.live()?.call(&Request::PrivateAttributes, None);
+    let answer = source.live()?.request(&Request::PrivateAttributes, None);
     answer.map(drop).map_err(of_daemon)
 }
 

@@ -9,7 +9,7 @@ use client::{
     terminal::{Keyboard, has_colour},
     time,
 };
-use crmd_core::view::NodeView;
+use crmd_core::v2::NodeView;
 use dashboard::{
     commands::Command,
     model::{Entry, Picture, Problem, Scene},
@@ -156,7 +156,7 @@ impl Eyes {
             .source
             .take()
             .map_or_else(Source::from_environment, Ok)?;
-        let live = source.live()?.state().map_err(source::of_daemon)?;
+        let live = source.live()?.view().map_err(source::of_daemon)?;
         let document = source.document()?;
         let mut steady = live.clone();
         for member in &mut steady.members {
@@ -180,7 +180,9 @@ impl Eyes {
         let picture = Picture {
             cluster: source.live()?.config().cluster.name.clone(),
             timeline: events(i64::MAX, Some(source)),
-            ..self.watcher.now(source, &document, live, time::now_s())
+            ..self
+                .watcher
+                .now(source, &document, live.into(), time::now_s())
         };
         let is_calm = is_same && picture.resources.iter().all(|r| r.progress.is_none());
         let scene = Scene::new(picture, addresses::by_resource(&document));

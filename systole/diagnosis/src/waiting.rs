@@ -2,7 +2,7 @@
 
 use cib::Element;
 use client::source::Source;
-use crmd_core::view::{Awaited, NodeView, WAITS, Wait};
+use crmd_core::view::{Awaited, NodeView, Wait};
 use scheduler::{
     Memory, base_name,
     graph::ActionKind,
@@ -17,18 +17,12 @@ pub(crate) struct Waits(BTreeMap<String, Awaited>);
 impl Waits {
     /// Asks the daemon. It knows nothing if the coordinator runs an earlier version.
     pub(crate) fn ask(source: &mut Source, live: Option<&NodeView>) -> Self {
-        let live = live.filter(|live| live.quorate);
-        let Some(coordinator) = live.and_then(|live| live.coordinator.as_ref()) else {
-            return Self::default();
-        };
-        let all = crate::private_attributes::ask(source).into_iter();
-        let mut all = all.flatten();
-        let told = all.find(|(node, name, _)| node == coordinator && name == WAITS);
-        told.map_or_else(Self::default, |(_, _, value)| Self::of(&value))
+        let has_coordinator = live.is_some_and(|live| live.quorate && live.coordinator.is_some());
+        let reports = has_coordinator.then(|| crate::reports::ask(source));
+        Self::of(&reports.flatten().unwrap_or_default().waits)
     }
 
-    pub(crate) fn of(json: &str) -> Self {
-        let all: Vec<Wait> = serde_json::from_str(json).unwrap_or_default();
+    pub(crate) fn of(all: &[Wait]) -> Self {
         let each = all.iter().flat_map(|wait| {
             let names = wait.resources.iter();
             names.map(|name| (name.clone(), wait.awaited.clone()))
@@ -147,10 +141,10 @@ mod tests {
     #[test]
     fn a_wait_is_put_into_words_even_if_a_later_version_has_named_it() {
         let view = View::of(&cluster(), 0);
-        let waits = Waits::of(
-            r#"[{"awaited":{"kind":"operation","operation":"promote","resource":"db","node":"a"},"resources":["app"]},
+        let waits = Waits::of(&serde_json::from_str::<Vec<_>>(
+r#"[{"awaited":{"kind":"operation","operation":"promote","resource":"db","node":"a"},"resources":["app"]},
             {"awaited":{"kind":"weather","until":3},"resources":["web"]}]"#,
-        );
+).unwrap());
         let said = |name| waits.of_resource(&view, view.find(name)?).map(words);
         assert_eq!(said("app").unwrap(), "the promotion of db on a");
         assert_eq!(said("web").unwrap(), "other work of the cluster");

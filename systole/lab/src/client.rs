@@ -5,7 +5,8 @@ use crate::{
     layout::Layout,
 };
 use crmd_core::{
-    request::{CibChange, Request, Response},
+    request::CibChange,
+    v2::{Request, Response},
     view::NodeView,
 };
 use proto::local::{CallRequest, QueryRequest, StateRequest, local_client::LocalClient};

@@ -18,7 +18,7 @@ use cib::{
     Element,
     patch::{self, Style},
 };
-use crmd_core::{request::Request, view::NodeView};
+use crmd_core::{v2::Request, view::NodeView};
 use diagnosis::{
     drill::{Effect, Forecast, failures},
     status::starts_nothing,
@@ -393,11 +393,7 @@ impl<'a> Cluster<'a> {
 
     /// Clears the failures of a resource.
     pub(crate) fn cleanup(&self, resource: &str) -> Result<(), LabError> {
-        let request = Request::Cleanup {
-            resource: Some(resource.into()),
-            node: None,
-            failed_only: true,
-        };
+        let request = Request::cleanup(Some(resource.into()), None, true);
         self.coordinator()?.call(&request, TOOL_LIMIT).map(drop)
     }
 

@@ -10,7 +10,8 @@ use client::{
 };
 use crmd_core::{
     ids::NodeName,
-    request::{PRIVATE, Request, Response, UTILIZATION, set_and_name},
+    request::{PRIVATE, UTILIZATION, set_and_name},
+    v2::{Request, Response},
 };
 use std::{ffi::OsString, process::ExitCode};
 
@@ -159,7 +160,7 @@ fn attributes_in_daemon(
     let Source::Live(daemon) = source else {
         return Ok(Vec::new());
     };
-    let answer = daemon.call(request, None);
+    let answer = daemon.request(request, None);
     match answer.map_err(source::of_daemon)? {
         Response::PrivateAttributes(all) => Ok(all),
         _ => Ok(Vec::new()),

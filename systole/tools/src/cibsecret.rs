@@ -14,7 +14,7 @@ use client::{
     output::Output,
     source::{Source, of_daemon},
 };
-use crmd_core::{disclosure::Disclosure, request::Request};
+use crmd_core::{disclosure::Disclosure, v2::Request};
 use proto::fencing::KeepRequest;
 use scheduler::view::View;
 use std::{
@@ -218,7 +218,7 @@ impl Cluster {
         let mut source = Source::from_environment()?;
         let daemon = source.live()?;
         let dir = daemon.config().paths.secrets_dir();
-        let members = daemon.state().map_err(of_daemon)?.members;
+        let members = daemon.view().map_err(of_daemon)?.into_members();
         let names = |is_here| {
             members
                 .iter()
@@ -307,7 +307,11 @@ impl Cluster {
     /// Deletes those of these files that the configuration does not refer to. A resource is stopped with the parameters that it was
     /// started with, so that has to have happened.
     fn remove_unused(&mut self, mut files: BTreeSet<String>) -> Result<(), Failure> {
-        let is_idle = self.source.live()?.call(&Request::WaitIdle, None).is_ok();
+        let is_idle = self
+            .source
+            .live()?
+            .request(&Request::WaitIdle, None)
+            .is_ok();
         let document = self.source.document()?;
         for secret in secrets::referenced(&document) {
             files.remove(&secret.file());

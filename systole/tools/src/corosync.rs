@@ -21,8 +21,8 @@ use client::{
 };
 use crmd_core::{
     electorate::{Majority, Rules},
-    request::{Request, Response},
-    view::{MemberView, NodeView},
+    v2::NodeView,
+    view::MemberView,
 };
 use std::{
     ffi::OsString,
@@ -133,17 +133,15 @@ struct Cluster {
 impl Cluster {
     fn read() -> Result<Self, DaemonError> {
         let mut daemon = Daemon::connect()?;
-        let mut view = daemon.state()?;
+        let mut view = daemon.view()?;
         // Corosync knows nothing of remote nodes.
         view.members.retain(|member| !member.is_remote());
         let document: Element = daemon.document()?;
         let nodes = nodes::all(&document);
         let may_be_pair =
             view.members.len() > 2 && view.members.iter().filter(|m| m.votes).count() == 2;
-        let rules = match may_be_pair.then(|| daemon.call(&Request::PrivateAttributes, None)) {
-            Some(Ok(Response::PrivateAttributes(all))) => Rules::told_by(&view.node, &all),
-            _ => Rules::default(),
-        };
+        let reports = may_be_pair.then(|| daemon.reports(None).ok()).flatten();
+        let rules = reports.unwrap_or_default().rules;
         let config = daemon.config().clone();
         Ok(Self {
             config,

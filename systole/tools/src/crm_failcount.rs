@@ -9,7 +9,7 @@ use client::{
     output::Output,
     source::{self, Source},
 };
-use crmd_core::request::Request;
+use crmd_core::v2::Request;
 use std::{ffi::OsString, process::ExitCode};
 
 /// The fail count at which a resource never starts on the node again.
@@ -128,12 +128,12 @@ impl Arguments {
         if self.operation.is_none()
             && let Source::Live(daemon) = source
         {
-            let request = Request::Cleanup {
-                resource: Some(self.resource.clone()),
-                node: Some(node.name.as_str().into()),
-                failed_only: true,
-            };
-            let answer = daemon.call(&request, None);
+            let request = Request::cleanup(
+                Some(self.resource.clone()),
+                Some(node.name.as_str().into()),
+                true,
+            );
+            let answer = daemon.request(&request, None);
             return answer.map(drop).map_err(source::of_daemon);
         }
         for (name, _) in nodes::transient_attributes(document, node) {

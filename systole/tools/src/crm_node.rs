@@ -12,8 +12,8 @@ use client::{
     source::{self, Source},
 };
 use crmd_core::{
-    request::Request,
-    view::{MemberView, NodeView},
+    v2::{NodeView, Request},
+    view::MemberView,
 };
 use std::{ffi::OsString, process::ExitCode};
 
@@ -106,7 +106,7 @@ impl Tool for Arguments {
         }
         let view = match source.is_file() {
             true => None,
-            false => Some(source.live()?.state().map_err(source::of_daemon)?),
+            false => Some(source.live()?.view().map_err(source::of_daemon)?),
         };
         if self.quorum {
             let document = source.document()?;
@@ -219,12 +219,12 @@ fn remove(source: &mut Source, node: &str, force: bool) -> Result<u8, Failure> {
         return Err(Failure::usage(text));
     }
     let daemon = source.live()?;
-    let members = daemon.state().map_err(source::of_daemon)?.members;
+    let members = daemon.view().map_err(source::of_daemon)?.into_members();
     if !members.iter().any(|m| *m.node == *node) {
         return forget(source, node);
     }
     let node = node.into();
-    let answer = daemon.call(&Request::RemoveMember { node }, None);
+    let answer = daemon.request(&Request::remove_member(node), None);
     answer.map_err(source::of_daemon)?;
     Ok(exit::OK)
 }

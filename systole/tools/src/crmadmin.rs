@@ -8,7 +8,10 @@ use client::{
     output::Output,
     source::{self, Source},
 };
-use crmd_core::{ids::Term, request::Request, view::NodeView};
+use crmd_core::{
+    ids::Term,
+    v2::{NodeView, Request},
+};
 use std::{
     ffi::OsString,
     process::ExitCode,
@@ -68,7 +71,7 @@ impl Tool for Arguments {
         if let Some(kinds) = &self.nodes {
             return self.nodes(&source.document()?, kinds, output);
         }
-        let view = source.live()?.state().map_err(source::of_daemon)?;
+        let view = source.live()?.view().map_err(source::of_daemon)?;
         if self.pacemakerd {
             output.line("running");
             let element = Element::new("pacemakerd").with_attr("state", "running");
@@ -81,14 +84,14 @@ impl Tool for Arguments {
                 .filter(|ms| *ms > 0)
                 .map_or(LIMIT, Duration::from_millis);
             let mut state = reach(node, limit, || {
-                source.live()?.state().map_err(source::of_daemon)
+                source.live()?.view().map_err(source::of_daemon)
             })?;
             // Only the coordinator knows whether it is idle.
             if state == BUSY
                 && *node != *view.node
                 && source
                     .live()?
-                    .call(&Request::WaitIdle, Some(IDLE_LIMIT.min(limit)))
+                    .request(&Request::WaitIdle, Some(IDLE_LIMIT.min(limit)))
                     .is_ok()
             {
                 state = IDLE;
@@ -238,11 +241,9 @@ mod tests {
                 }),
                 ..MemberView::default()
             };
-            Ok(NodeView {
-                node: "alpha".to_owned(),
-                members: vec![beta],
-                ..NodeView::default()
-            })
+            let mut view = NodeView::default();
+            (view.node, view.members) = ("alpha".to_owned(), vec![beta]);
+            Ok(view)
         };
         reach(
             "beta",

@@ -14,7 +14,10 @@ use client::{
     source,
     values::{parameter, time_ms},
 };
-use crmd_core::{request::Request, v2, view::Alone};
+use crmd_core::{
+    v2::{self, Request},
+    view::Alone,
+};
 use diagnosis::fence_agents;
 use proto::fencing::AskRequest;
 use show::{CommandResult, Event};
@@ -243,7 +246,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
 
 /// Says what else is needed if no confirmation lets this node go on, because the missing voters may know more than it does.
 fn confirmed_in_vain() -> Option<String> {
-    let view = Daemon::connect().and_then(|mut d| d.state()).ok()?;
+    let view = Daemon::connect().and_then(|mut d| d.view()).ok()?;
     let own = &view.node;
     let voters = view.members.iter().filter(|m| m.votes && *m.node != **own);
     let voters = Vec::from_iter(voters.map(|m| &*m.node)).join(" and ");
@@ -441,8 +444,8 @@ fn metadata(arguments: &Arguments) -> Result<CommandResult, DaemonError> {
 
 fn forget(target: &str) -> Result<CommandResult, DaemonError> {
     let one = (target != "*").then(|| target.into());
-    let request = Request::ForgetFencing { target: one };
-    Daemon::connect()?.call(&request, Some(ANSWER_LIMIT))?;
+    let request = Request::forget_fencing(one);
+    Daemon::connect()?.request(&request, Some(ANSWER_LIMIT))?;
     let whom = match target {
         "*" => "all nodes",
         node => node,

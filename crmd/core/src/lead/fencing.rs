@@ -14,21 +14,22 @@ use super::{
 use crate::{
     attributes::Attribute,
     broken::{self, Breakage},
-    cause::{Cause, THE_CLUSTER},
-    command::{FenceOrder, Severity},
+    cause::THE_CLUSTER,
+    command::Severity,
     confirmation::Confirmation,
     entry::Grade,
     history,
     ids::NodeName,
     input::{FenceOutcome, ProposeError},
     level::Level,
-    member::fencing::{Record, backoff::LONGEST_MS, reboots},
+    member::fencing::{Record, backoff::LONGEST_MS},
     membership::Reach,
     message::OrderKind,
+    protocol::compat::orders::id_for_end_of,
     request::{Refusal, RefusalKind, refused},
-    v2::{Entry, Response},
+    v2::{Entry, FenceOrder, Response},
 };
-use cib::fencing::{Action, Kind};
+use cib::fencing::{Action, Kind, Purpose};
 use operations::{Comeback, Context, Demand, Fencing, Operations};
 use postponement::Postponement;
 
@@ -195,7 +196,7 @@ impl Lead<'_> {
         let Some(order) = operations.order_of(cx, term, intent, comeback) else {
             return;
         };
-        let is_decided = Cause::of(intent, &order.target, &order.origin) != Cause::Request;
+        let is_decided = !order.is_requested();
         let is_guest = self
             .local
             .facts
@@ -248,7 +249,9 @@ impl Lead<'_> {
         if let Some(outcome) = confirmed.or(known) {
             if was_found_off && order.action() == Action::Reboot && !logs_power {
                 let power_on = FenceOrder {
-                    intent: reboots::order_for(intent),
+                    intent: id_for_end_of(intent),
+                    purpose: Purpose::EndOfReboot,
+                    ends_reboot: Some(intent.to_owned()),
                     action: Action::On.to_string(),
                     ..order
                 };

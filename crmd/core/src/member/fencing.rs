@@ -26,14 +26,14 @@ pub(crate) mod watchdog;
 pub(crate) mod wiring;
 
 use crate::{
-    command::{FenceOrder, Severity},
+    command::Severity,
     confirmation::Confirmation,
     entry::Grade,
     ids::NodeName,
     input::FenceOutcome,
     member::{Outbox, peers::roster::Roster},
     status::{Others, Own, Statuses},
-    v2::Command,
+    v2::{Command, FenceOrder},
 };
 use backoff::Backoff;
 use devices::Devices;
@@ -122,11 +122,7 @@ impl Engine<'_> {
         };
         let without = self.wiring.devices_to_avoid(&seen, &sbd, &order);
         let without = without.map_err(|reason| FenceOutcome::Failed { reason })?;
-        self.out.push(Command::Fence {
-            order,
-            without,
-            is_resumed,
-        });
+        self.out.push(Command::fence(order, without, is_resumed));
         Ok(())
     }
 
@@ -134,11 +130,7 @@ impl Engine<'_> {
     pub(crate) fn switch_on(&mut self, order: FenceOrder, level: &str) {
         let is_other = |id: &&str| !devices::ids_in(level).any(|used| used == *id);
         let without = Vec::from_iter(self.devices.ids().filter(is_other).map(str::to_owned));
-        self.out.push(Command::Fence {
-            order,
-            without,
-            is_resumed: false,
-        });
+        self.out.push(Command::fence(order, without, false));
     }
 
     /// Waits longer for an outcome, because the fencing daemon has not given up yet.

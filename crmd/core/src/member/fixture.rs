@@ -14,11 +14,11 @@ use crate::{
     entry::{Grade, Member, Ports},
     ids::{Life, NodeName, Stamp},
     membership::Membership,
-    message::{Beat, Proof},
+    message::Proof,
     pauses::{ActivePauses, PauseEnds},
     settings::Settings,
     state::Replicated,
-    v2::Entry,
+    v2::{Beat, Entry},
 };
 use cib::fencing::Action;
 use std::collections::BTreeSet;

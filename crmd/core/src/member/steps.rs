@@ -20,9 +20,8 @@ use crate::{
         view_change::split_brain::{self, OwnClaim, Rival},
     },
     membership::Membership,
-    message::Beat,
     status::Others,
-    v2::{Command, Entry},
+    v2::{Beat, Command, Entry},
 };
 use scheduler::Decision;
 

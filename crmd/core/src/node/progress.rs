@@ -45,7 +45,6 @@ const FIRST: &[Step] = &[
     Step::of(|node| node.local.tell_supported_level()),
     Step::of(|node| node.local.tell_tolerance()),
     Step::of(|node| node.local.tell_quorum()),
-    Step::of(|node| node.local.tell_terms()),
     Step::of(|node| node.local.wiring_step()),
     Step::of(|Node { local, .. }| {
         local

@@ -12,7 +12,7 @@ use crate::{
     level::Level,
     member::{Local, fencing::own_orders::FenceRequest, peers::remote_rights},
     request::{RefusalKind, refused},
-    v2::{LeftOff, Message, Request, Response},
+    v2::{Message, Request, Response},
 };
 
 impl Node {
@@ -27,9 +27,6 @@ impl Node {
     }
 
     pub(crate) fn client(&mut self, client: ClientId, mut request: Request) {
-        if let Request::ReportLeftOff { by, node, failure } = request {
-            request = LeftOff::request(by, &node, failure);
-        }
         if let Some(name) = request.node_mut()
             && let Some(member) = self.local.facts.state.member_called(name)
         {
@@ -125,6 +122,14 @@ impl Node {
                 let text = "a queued request can be cancelled only once every node is upgraded; it lapses when its node reboots";
                 let response = refused(RefusalKind::Other, text);
                 self.local.out.reply(client, response);
+            }
+            Request::ReportLeftOff { by, node, failure } if by == *self.name() => {
+                self.local.report_left_off(&node, failure);
+                self.local.out.reply(client, Response::Done);
+            }
+            // The coordinator passes on a report for another node only as an attribute.
+            report @ Request::ReportLeftOff { .. } => {
+                self.client(client, report.written_for(Level::FIVE));
             }
             Request::Leave => self.wants_to_leave(client),
             Request::Stay => {

@@ -8,7 +8,6 @@ use crate::{
     entry::SbdDaemon,
     ids::{Incarnation, Index, NodeName, RaftId, Stamp},
     level::Level,
-    unfenced::Told,
     view::{Awaited, Concern, Wait},
 };
 use cib::fencing::Action;
@@ -56,7 +55,6 @@ const UNHEARD: &str = "private:systole-unheard";
 const UNSEEN: &str = "private:systole-unseen";
 const WAITS: &str = "private:systole-waits";
 const WATCHDOG: &str = "private:systole-watchdog";
-pub(crate) const WITHOUT_FENCING: &str = "private:systole-without-fencing";
 pub(crate) const WITHOUT_QUORUM: &str = "private:systole-without-quorum";
 
 /// The value of [`WithoutQuorum::RunsOn`].
@@ -160,14 +158,12 @@ pub(crate) enum Attribute {
     Waits(Vec<Wait>),
     /// This node's watchdog runs, so the node runs nothing any more this long after it was last heard.
     WatchdogMs(Option<u64>),
-    /// On what terms it takes over, while fencing is disabled. The tools read this.
-    WithoutFencing(Option<Told>),
     /// What this node would do without a quorum, if it runs anything.
     WithoutQuorum(Option<WithoutQuorum>),
 }
 
 /// What a node would do with its resources if it lost the quorum.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum WithoutQuorum {
     /// It would stop them all within this time.
     StopsWithinMs(u64),
@@ -232,7 +228,6 @@ impl Attribute {
             Self::Unseen(resources) => (UNSEEN, list(resources)),
             Self::Waits(all) => (WAITS, (!all.is_empty()).then_some(all).and_then(json)),
             Self::WatchdogMs(ms) => (WATCHDOG, ms.map(text)),
-            Self::WithoutFencing(told) => (WITHOUT_FENCING, told.and_then(json)),
             Self::WithoutQuorum(plan) => (
                 WITHOUT_QUORUM,
                 plan.map(|plan| match plan {

@@ -28,6 +28,15 @@ impl Cause {
             (_, Some(_)) => Self::Resources,
         }
     }
+
+    /// The purpose of an order that carries out an intent with this cause.
+    pub(crate) fn purpose(self) -> Purpose {
+        match self {
+            Self::Request => Purpose::Request,
+            Self::Loss => Purpose::Loss,
+            Self::Resources => Purpose::Resources,
+        }
+    }
 }
 
 /// The id of the intent for a request. Every coordinator derives the same id from the same request.

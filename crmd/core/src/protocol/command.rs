@@ -7,7 +7,7 @@ use crate::{
     electorate::Majority,
     ids::{NodeName, RaftId, Term},
 };
-use cib::{fencing::Action, options::Setting};
+use cib::options::Setting;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -147,7 +147,7 @@ impl AgentAction {
     }
 }
 
-/// A fencing operation to execute.
+/// The released form of [`crate::v2::FenceOrder`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceOrder {
     /// Committed intent.
@@ -171,10 +171,6 @@ pub struct FenceOrder {
 }
 
 impl FenceOrder {
-    pub(crate) fn action(&self) -> Action {
-        Action::of(&self.action)
-    }
-
     /// Whether a person or a program has asked for it, and not the cluster itself.
     #[must_use]
     pub fn is_requested(&self) -> bool {

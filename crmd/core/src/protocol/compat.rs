@@ -3,6 +3,9 @@
 //! Nothing outside this module recognises those forms. [`crate::Node`] reads them when an input arrives, and writes them when a
 //! command leaves.
 
+pub(crate) mod briefing;
 mod conversions;
 pub(crate) mod forms;
+pub(crate) mod orders;
 pub(crate) mod released;
+pub(crate) mod reports;

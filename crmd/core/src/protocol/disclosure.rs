@@ -4,10 +4,11 @@
 //! there. It gets nothing else that [counts as secret](cib::secrets::must_hide). Every daemon that sends something to a remote
 //! node asks here; no tool is relied on for that.
 
-use crate::v2::Response;
+use super::compat;
+use crate::{level::Level, v2::Response};
 use cib::{
     Element,
-    remote::HIDDEN,
+    remote::{HIDDEN, SecretFile},
     secrets::{Secret, is_guarded, leads_to_file, must_hide},
 };
 use scheduler::view::Reach;
@@ -85,29 +86,29 @@ impl Disclosure {
         self.reach.recheck_at_s
     }
 
-    /// Hides in a briefing the secrets that its node may not have. Adds a template for each resource with secrets that may come
-    /// there, with the parameters that lead to files: the node fetches those, so it has them before a probe or a start.
-    pub(crate) fn apply_to_briefing(&self, node: &str, excerpt: &mut Element) {
+    /// Hides in a briefing the secrets that its node may not have. Also lists the files with secrets of every resource that may come to
+    /// the node, so that the node fetches them before a probe or a start.
+    pub(crate) fn apply_to_briefing(&self, node: &str, level: Level, excerpt: &mut Element) {
         let whole = excerpt.clone();
         let own = BTreeSet::from_iter(self.values(node).chain(deciding_attributes(&whole, node)));
         hide(excerpt, &|name, value| {
             is_secret(name, value) && !own.contains(&(name, value))
         });
-        let present = BTreeSet::from_iter(whole.descendants().filter_map(pair));
-        let ids = BTreeSet::from_iter(whole.descendants().filter_map(Element::id));
-        let resources = excerpt
-            .child_or_insert("configuration")
-            .child_or_insert("resources");
-        for (id, values) in self.resources(node) {
+        let files = self.resources(node).map(|(id, values)| {
             let all = values.iter().map(|it| (it.0.as_str(), it.1.as_str()));
-            let files = Vec::from_iter(all.filter(|it| leads_to_file(it.0, it.1)));
-            if !ids.contains(id.as_str()) {
-                resources.push(template(id, &files));
-            } else if files.iter().any(|it| !present.contains(it)) {
-                // It takes them from a set that belongs to a resource of another node.
-                resources.push(template(&format!("{id}-shared"), &files));
-            }
+            let files = all.filter(|it| leads_to_file(it.0, it.1));
+            (id.as_str(), Vec::from_iter(files))
+        });
+        if level < Level::SEVEN {
+            return compat::briefing::add_templates(excerpt, &whole, files);
         }
+        let files = files.flat_map(|(resource, files)| {
+            files
+                .into_iter()
+                .map(move |(name, value)| SecretFile::new(resource, name, value))
+        });
+        let status = excerpt.child_or_insert("status");
+        status.push(SecretFile::complete_list(files));
     }
 
     fn resources(&self, node: &str) -> impl Iterator<Item = (&String, &Values)> + use<'_> {
@@ -128,10 +129,11 @@ impl Disclosure {
     /// reads has stars in place of most references, and a coordinator of an earlier release briefs it only on what runs there.
     #[must_use]
     pub fn is_completed_by(&self, node: &str, briefing: &Element) -> bool {
-        let is_briefed =
-            |id: &str| section(briefing, "resources").any(|it| it.find_id(id).is_some());
-        let mut all = self.resources(node);
-        all.all(|(id, values)| values.iter().all(|it| it.1 != HIDDEN) || is_briefed(id))
+        let mut hidden = self
+            .resources(node)
+            .filter(|(_, values)| values.iter().any(|it| it.1 == HIDDEN));
+        SecretFile::are_all_in(briefing)
+            || hidden.all(|(id, _)| compat::briefing::mentions(briefing, id))
     }
 }
 
@@ -240,19 +242,6 @@ fn deciding_attributes<'e>(document: &'e Element, node: &str) -> Vec<(&'e str, &
     pairs.filter(|(name, _)| asked.contains(name)).collect()
 }
 
-/// A template with these values. Unlike a primitive, it has no part in any decision.
-fn template(id: &str, values: &[(&str, &str)]) -> Element {
-    let mut set = Element::new("instance_attributes").with_attr("id", format!("{id}-secrets"));
-    for (number, (name, value)) in values.iter().enumerate() {
-        set.push(Element::nvpair(
-            format!("{id}-secrets-{number}"),
-            name,
-            value,
-        ));
-    }
-    Element::new("template").with_attr("id", id).with_child(set)
-}
-
 fn section<'e>(document: &'e Element, name: &str) -> impl Iterator<Item = &'e Element> + use<'e> {
     let configuration = document.child("configuration");
     configuration.and_then(|it| it.child(name)).into_iter()
@@ -311,11 +300,26 @@ mod tests {
     fn only_a_briefing_with_all_that_may_come_completes_what_the_node_reads() {
         let whole = document(&primitive("here", "password", "sesame"));
         let read = Disclosure::of(&document_for("x", whole.clone()), 0);
-        let mut briefing = document("");
-        assert!(!read.is_completed_by("x", &briefing));
-        Disclosure::of(&whole, 0).apply_to_briefing("x", &mut briefing);
-        assert!(read.is_completed_by("x", &briefing));
-        assert!(!briefing.to_xml().contains("sesame"), "an order brings it");
+        for level in [Level::SIX, Level::SEVEN] {
+            let mut briefing = document("");
+            assert!(!read.is_completed_by("x", &briefing));
+            Disclosure::of(&whole, 0).apply_to_briefing("x", level, &mut briefing);
+            assert!(read.is_completed_by("x", &briefing));
+            assert!(!briefing.to_xml().contains("sesame"), "an order brings it");
+        }
+    }
+
+    #[test]
+    fn a_briefing_names_the_files_to_fetch_and_has_templates_only_for_earlier_releases() {
+        let secret = Secret::seal("text", "one", "salt").0;
+        let whole = document(&primitive("here", "text", &secret.reference()));
+        for level in [Level::SIX, Level::SEVEN] {
+            let mut briefing = document("");
+            Disclosure::of(&whole, 0).apply_to_briefing("x", level, &mut briefing);
+            assert_eq!(cib::secrets::referenced(&briefing), [secret.clone()].into());
+            let has_template = briefing.descendants().any(|it| it.name() == "template");
+            assert_eq!(has_template, level == Level::SIX);
+        }
     }
 
     #[test]

@@ -2,8 +2,9 @@
 //! same answer. No other code works out a majority.
 
 use crate::{
-    attributes::{WITHOUT_FENCING, WITHOUT_QUORUM, WithoutQuorum},
+    attributes::{WITHOUT_QUORUM, WithoutQuorum},
     ids::NodeName,
+    protocol::compat::reports::terms_among,
     request::PRIVATE,
     unfenced::Told,
     view::{KEEPS_VOTES, MemberView, NodeView, PLAIN_MAJORITY},
@@ -227,7 +228,8 @@ impl Electorate {
 }
 
 /// Which quorum a daemon says that its cluster has. The configuration need not show that.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct Rules {
     /// `last-man-standing` is false.
@@ -251,7 +253,7 @@ impl Rules {
         let bare = |name: &'static str| name.trim_start_matches(PRIVATE);
         let plans = attributes.iter().filter(|it| it.1 == bare(WITHOUT_QUORUM));
         Self {
-            unfenced: value(bare(WITHOUT_FENCING)).and_then(|it| serde_json::from_str(it).ok()),
+            unfenced: terms_among(attributes, node),
             slowest: plans.map(|it| WithoutQuorum::read(&it.2)).max(),
             has_plain_majority: value(PLAIN_MAJORITY).is_some(),
             keeps_votes: value(KEEPS_VOTES).and_then(|value| value.parse().ok()),

@@ -88,7 +88,7 @@ pub struct Keys {
     pub generation: u64,
 }
 
-/// A member as recorded in the log.
+/// A member as the replicated state keeps it. The log's entries have its successor, [`crate::v2::Member`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// Name.

@@ -27,7 +27,7 @@ pub struct Proof {
     pub by: NodeName,
 }
 
-/// A heartbeat.
+/// The released form of [`crate::v2::Beat`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Beat {
     /// Highest term the sender obeys.

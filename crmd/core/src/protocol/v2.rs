@@ -2,18 +2,26 @@
 //!
 //! They have the same JSON as the released types of the same names, which convert into them with [`From`].
 
+mod beat;
 pub mod calls;
 mod command;
 mod constructors;
 mod entry;
+mod fence_order;
 mod input;
 mod left_off;
+mod member;
 mod message;
+mod node_view;
 mod request;
 
+pub use beat::Beat;
 pub use command::{Command, Takeover};
 pub use entry::Entry;
+pub use fence_order::{FenceOrder, OrderExtension};
 pub use input::Input;
 pub use left_off::LeftOff;
+pub use member::Member;
 pub use message::Message;
+pub use node_view::{LinkDown, NodeView, Reports};
 pub use request::{FenceRecord, History, Request, Response};

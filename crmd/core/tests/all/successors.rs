@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used)] // nothing here but tests
 
+use crate::stage::{self, Stage};
+use cib::fencing::Purpose;
 use crmd_core::{
     Identity, Node,
     entry::{self, Member, Ports},
@@ -11,7 +13,7 @@ use crmd_core::{
     request,
     settings::Settings,
     state::Replicated,
-    v2::{Entry, LeftOff, Request, Response},
+    v2::{self, Entry, LeftOff, Request, Response, calls::ToFencer},
 };
 use serde_json::{Value, json};
 
@@ -162,4 +164,99 @@ fn a_shell_of_the_released_types_founds_a_cluster_of_their_level() {
         _ => None,
     });
     assert_eq!(level, Some(Level::FIVE));
+}
+
+#[test]
+fn a_member_is_read_with_a_later_field_and_written_in_the_released_form() {
+    let mut later = json!(member("a", 1));
+    later["room"] = json!("cellar");
+    let joined = entry(&json!({"MemberJoined": later}));
+    let mut state = Replicated::default();
+    state.apply_entry(1, &joined);
+    assert_eq!(state.members["a"].member, member("a", 1));
+    let released = Entry::MemberAdded(member("a", 1));
+    assert_eq!(joined.written_for(Level::SUPPORTED), released);
+}
+
+#[test]
+fn a_heartbeat_is_heard_with_a_later_field() {
+    let mut stage = Stage::coordinating();
+    stage.heard.remove("b");
+    stage.pass(600);
+    let silence = |stage: &Stage| stage.node.view(stage.moment()).members[1].silent_ms;
+    assert!(silence(&stage) > 0);
+    let stamp = json!({"life": stage::life(1, "boot"), "incarnation": 1, "sequence": 0});
+    let beat = json!({"Heartbeat": {
+        "term": stage.term, "stamp": stamp, "heard": [], "sent_ms": stage.moment().mono_ms, "lease_ms": 0, "load": 0.0, "fans": 2,
+    }});
+    let input = v2::Input::received("b".into(), serde_json::from_value(beat).unwrap());
+    stage.node.take(stage.moment(), input);
+    assert_eq!(silence(&stage), 0);
+}
+
+#[test]
+fn the_purpose_of_an_order_is_read_from_its_id_only_if_the_sender_names_none() {
+    let purpose_of = |extension: Option<Value>| {
+        let order = json!({
+            "intent": "i-on", "target": "b", "life_number": 1, "action": "on", "timeout_ms": 1, "delay_ms": 0, "at_once": true,
+            "term": 1, "origin": "root",
+        });
+        let mut call = json!({"Execute": {"order": order, "without": [], "is_resumed": false}});
+        if let Some(extension) = extension {
+            call["Execute"]["extension"] = extension;
+        }
+        let ToFencer::Execute {
+            order, extension, ..
+        } = serde_json::from_value(call).unwrap()
+        else {
+            panic!("the call is no order");
+        };
+        let order = v2::FenceOrder::joined(order, extension);
+        (order.purpose, order.ends_reboot)
+    };
+    assert_eq!(
+        purpose_of(None),
+        (Purpose::EndOfReboot, Some("i".to_owned()))
+    );
+    assert_eq!(
+        purpose_of(Some(json!({"purpose": "request"}))),
+        (Purpose::Request, None)
+    );
+    assert_eq!(
+        purpose_of(Some(json!({"purpose": "cooling"}))),
+        (Purpose::Unknown, None)
+    );
+}
+
+#[test]
+fn the_view_has_in_fields_what_earlier_tools_read_from_attributes() {
+    let mut stage = Stage::coordinating();
+    stage.ask(stage::option("stonith-enabled", "false"));
+    let failure = LeftOff::new(7, true, "bmc: no answer".to_owned());
+    let request = Request::report_left_off("a".into(), "b".into(), Some(failure.clone()));
+    stage
+        .node
+        .take(stage.moment(), v2::Input::client(99, request));
+    stage.pass(1_000);
+
+    let view = stage.node.full_view(stage.moment());
+    let reports = view.reports.clone().unwrap();
+    assert_eq!(reports.left_off, [("b".into(), failure)]);
+    assert!(reports.rules.unfenced.is_some());
+
+    stage.ask(request::Request::PrivateAttributes);
+    let Some(request::Response::PrivateAttributes(all)) = stage.answers.pop() else {
+        panic!("the attributes are not listed");
+    };
+    assert_eq!(v2::Reports::from_attributes(&view, &all), reports);
+
+    let json = json!(view);
+    assert_eq!(
+        serde_json::from_value::<v2::NodeView>(json.clone()).unwrap(),
+        view
+    );
+    assert_eq!(
+        serde_json::from_value::<crmd_core::view::NodeView>(json).unwrap(),
+        *view
+    );
 }

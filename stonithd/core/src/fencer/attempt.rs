@@ -689,7 +689,7 @@ impl Fencer {
             self.stays_off(&request.target);
         }
         if let Err(reason) = &reply.result
-            && request.purpose() == Some(Purpose::EndOfReboot)
+            && request.purpose == Purpose::EndOfReboot
             && op.ends_a_reboot
             && !request.relayed
         {

@@ -5,7 +5,7 @@ use super::Fencer;
 use crate::{
     command::Command,
     device::Verb,
-    input::{Now, Request},
+    input::{Job, Now, Request},
     operation::{Operation, Phase, Stage, Step},
 };
 use cib::fencing::{Action, Purpose};
@@ -100,20 +100,17 @@ impl Fencer {
             !devices.is_empty()
         });
         self.owe(&request.target, [request.device.clone()].into());
-        self.begin(now, None, request);
+        self.begin(now, None, Job::new(request, Purpose::LeftOff, None));
         true
     }
 
     /// Whether a request to switch on is the second half of a reboot. Such a one must not give access back.
-    pub(super) fn ends_a_reboot(&self, request: &Request) -> bool {
+    pub(super) fn ends_a_reboot(&self, request: &Job) -> bool {
         let mut earlier = self.history.entries();
         let follows_off = request.relayed
             && earlier.any(|e| e.intent == request.intent && Action::of(&e.action) == Action::Off);
         request.action() == Action::On
-            && (matches!(
-                request.purpose(),
-                Some(Purpose::LeftOff | Purpose::EndOfReboot)
-            ) || follows_off)
+            && (matches!(request.purpose, Purpose::LeftOff | Purpose::EndOfReboot) || follows_off)
     }
 
     pub(super) fn owe(&mut self, target: &str, devices: BTreeSet<String>) {

@@ -3,7 +3,7 @@
 use super::Fencer;
 use crate::{
     device::{Device, HostCheck, Verb},
-    input::{Grade, Request},
+    input::{Grade, Job, Request},
     operation::{Attempt, Level, Phase},
 };
 use cib::fencing::{Action, Purpose};
@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 impl Fencer {
     /// Returns everything to try, in order.
-    pub(super) fn plan(&self, request: &Request) -> VecDeque<Attempt> {
+    pub(super) fn plan(&self, request: &Job) -> VecDeque<Attempt> {
         if request.device.starts_with('!') {
             return self.plan_without(&request.target, &request.device);
         }
@@ -30,11 +30,11 @@ impl Fencer {
     }
 
     /// A node needs access from every device that guards something. A person may also mean that it needs power.
-    fn plan_unfencing(&self, request: &Request, mut guards: Vec<&Device>) -> VecDeque<Attempt> {
+    fn plan_unfencing(&self, request: &Job, mut guards: Vec<&Device>) -> VecDeque<Attempt> {
         // The node may need an open port to reach the disk on which it unfences itself.
         guards.sort_by_key(|d| d.unfences);
         let mut ids: Vec<String> = guards.iter().map(|d| d.id.clone()).collect();
-        let is_up = request.purpose() == Some(Purpose::Resources) || request.target == self.node;
+        let is_up = request.purpose == Purpose::Resources || request.target == self.node;
         let mut attempts = VecDeque::new();
         if !is_up && guards.iter().any(|d| d.unfences) {
             let is_power = |attempt: &Attempt| !matches!(attempt, Attempt::Level(level) if level.iter().all(|id| ids.contains(id)));

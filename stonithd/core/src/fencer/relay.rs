@@ -127,7 +127,7 @@ impl Fencer {
                 None => op.request.action.clone(),
             },
             intent: relayed_intent(op, device.as_deref()),
-            ..op.request.clone()
+            ..Request::clone(&op.request)
         };
         self.commands.push_back(Command::Relay {
             relay,

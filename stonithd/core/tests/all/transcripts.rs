@@ -2,8 +2,9 @@
 //! `UPDATE_EXPECT=1` rewrites them. The devices after `resources` get the meta attribute `verify=true`, and those after `agents` do not.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a driver of tests")]
 
+use cib::fencing::Purpose;
 use std::{fmt::Write, fs, path::Path};
-use stonithd_core::*;
+use stonithd_core::{v2::Job, *};
 
 #[test]
 fn all() {
@@ -83,6 +84,12 @@ impl Player {
                 client: number(1),
                 request: request(&words[2..]),
             },
+            "end-of" => {
+                let reboot = Some(words[1].to_owned());
+                let job = Job::new(request(&words[3..]), Purpose::EndOfReboot, reboot);
+                self.fencer.take_job(self.now, number(2), job);
+                return self.commands();
+            }
             "called" => Input::Called {
                 run: number(1),
                 result: match words[2] {

@@ -3,8 +3,8 @@
 use super::Failure;
 use cib::Element;
 use crmd_core::{
-    request::{RefusalKind, Response},
-    view::NodeView,
+    request::RefusalKind,
+    v2::{NodeView, Response},
 };
 use proto::local::{
     CallRequest, MembersRequest, QueryRequest, StateRequest, local_client::LocalClient,

@@ -8,9 +8,7 @@ use crate::quorum;
 use crmd_core::{
     electorate::{Absence, Rules},
     level::Level,
-    request::{Request, Response},
-    v2,
-    view::NodeView,
+    v2::{self, NodeView, Request, Response},
 };
 use std::time::Duration;
 use transport::config::Config;
@@ -43,6 +41,9 @@ pub(super) async fn may_depart(config: &Config, limit: Duration) -> Result<(), F
 }
 
 async fn rules(config: &Config, view: &NodeView) -> Rules {
+    if let Some(reports) = &view.reports {
+        return reports.rules;
+    }
     let limit = Duration::from_millis(config.timing.local_connect_timeout_ms);
     match call(config, &Request::PrivateAttributes, limit).await {
         Ok(Response::PrivateAttributes(all)) => Rules::told_by(&view.node, &all),

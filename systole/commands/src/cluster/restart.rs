@@ -106,7 +106,7 @@ fn reads_format(config: &Config) -> Result<(), Failure> {
 
 /// Refuses if the watchdog is running and the new daemon would not feed it, or would not accept it.
 async fn keeps_watchdog(config: &Config) -> Result<(), Failure> {
-    let members = call::state(config).await.map(|state| state.members);
+    let members = call::state(config).await.map(|state| state.into_members());
     let mut members = members.iter().flatten();
     let runs = members.any(|m| *m.node == *config.node.name && m.watchdog_ms.is_some());
     match &config.watchdog {

@@ -10,8 +10,8 @@ use crate::report::Report;
 use clap::Args;
 use client::unit::{UNIT, unit_enabled, unit_installed};
 use crmd_core::{
-    request::Request,
-    view::{Concern, NodeView},
+    v2::{NodeView, Request},
+    view::Concern,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;

@@ -106,7 +106,10 @@ pub(super) async fn as_json(path: &Path, report: &mut Report) -> Result<(), Fail
     let members = seen.iter().flat_map(|view| &view.members).map(
         |m| json!({"node": m.node, "state": m.state, "life": m.life, "silent_ms": m.silent_ms}),
     );
-    let held_back_by = seen.into_iter().flat_map(holders).map(|(node, _)| node);
+    let held_back_by = seen
+        .iter()
+        .flat_map(|view| holders(view))
+        .map(|(node, _)| node);
     let fields = json!({
         "cluster": config.cluster.name,
         "id": config.cluster.id,

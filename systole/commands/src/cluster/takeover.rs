@@ -11,8 +11,8 @@ use crmd_core::{
     confirmation::Confirmation,
     entry::Grade,
     ids::NodeName,
-    request::Request,
-    view::{NodeView, TakeoverView},
+    v2::{NodeView, Request},
+    view::TakeoverView,
 };
 use proto::fencing::{FenceRequest, fencing_client::FencingClient};
 use std::{
@@ -61,7 +61,7 @@ impl Takeover {
             }
         }
         // Devices can be slow. No member may be declared down that the operator was not asked about.
-        if let Some(TakeoverView::Removes(now)) = call::state(config).await?.takeover
+        if let Some(TakeoverView::Removes(now)) = &call::state(config).await?.takeover
             && let Some(node) = now.iter().find(|node| !gone.contains(node))
         {
             return Err(format!(
@@ -69,7 +69,7 @@ impl Takeover {
             )
             .into());
         }
-        call(config, &Request::TakeOver { origin }, LIMIT).await?;
+        call(config, &Request::take_over(origin), LIMIT).await?;
         say(format_args!(
             "{} leads alone. When a removed node runs again and reaches this one, it starts nothing until you run here: \
              systole cluster rejoin NODE\n\

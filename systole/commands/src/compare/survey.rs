@@ -13,7 +13,10 @@ use client::{
     source::{self, Source, of_daemon},
     time,
 };
-use crmd_core::request::{PRIVATE, Request, Response};
+use crmd_core::{
+    request::PRIVATE,
+    v2::{Request, Response},
+};
 use proto::tasks::task::Kind;
 use scheduler::view::View;
 use std::collections::BTreeMap;
@@ -193,7 +196,7 @@ pub(super) fn published(
 pub(crate) fn private_attributes(
     source: &mut Source,
 ) -> Result<Vec<(String, String, String)>, Failure> {
-    let answer = source.live()?.call(&Request::PrivateAttributes, None);
+    let answer = source.live()?.request(&Request::PrivateAttributes, None);
     let Response::PrivateAttributes(all) = answer.map_err(of_daemon)? else {
         return Ok(Vec::new());
     };

@@ -137,7 +137,8 @@ fn whole_document(mut source: Source) -> Result<(Element, Option<String>), Failu
     let mut doubt = None;
     if let Ok(daemon) = source.live() {
         client::daemon::require_full_member(daemon.config()).map_err(of_daemon)?;
-        let lack = diagnosis::status::may_lack_changes(&daemon.state().map_err(of_daemon)?);
+        let view = daemon.view().map_err(of_daemon)?;
+        let lack = diagnosis::status::may_lack_changes(&view);
         doubt = lack.map(|it| format!("{} Make another backup then.", it.what));
     }
     let document = source.document()?;
@@ -280,8 +281,9 @@ impl Restore {
         if backup.has_other_settings_than(&config) {
             report.line("This node's systole.toml has other settings than the backup, and is left alone; to see those: --settings");
         }
-        let concerns = source.live()?.state().map_err(of_daemon)?.concerns;
-        let is_quarantined = concerns
+        let view = source.live()?.view().map_err(of_daemon)?;
+        let is_quarantined = view
+            .concerns
             .iter()
             .any(|c| c.kind == QUARANTINE && *c.node == *config.node.name);
         if is_quarantined {

@@ -122,7 +122,7 @@ fn orphaned(config: &Config) -> Option<Claim> {
 
 /// Removes a claim with its constraint, unless somebody else has done that.
 fn remove(claim: &Claim, source: &mut Source) -> Result<(), Failure> {
-    if !source.live()?.state().map_err(of_daemon)?.keeps_up {
+    if !source.live()?.view().map_err(of_daemon)?.keeps_up {
         return Err(Failure::new(
             exit::ERROR,
             "this node's configuration may be outdated",

@@ -3,7 +3,7 @@
 use super::firewall::Cut;
 use clap::Subcommand;
 use client::{Failure, exit};
-use crmd_core::view::{MemberView, NodeView};
+use crmd_core::{v2::NodeView, view::MemberView};
 use diagnosis::{
     drill::{Effect, Forecast, claim::Ban, faults},
     status::pauses,

@@ -5,7 +5,7 @@ use client::{
     Failure, exit,
     source::{Source, of_daemon},
 };
-use crmd_core::request::Request;
+use crmd_core::v2::Request;
 
 pub(super) fn is_root() -> bool {
     nix::unistd::geteuid().is_root()
@@ -20,7 +20,7 @@ pub(super) fn check(source: &mut Source, fault: Option<&Fault>) -> Result<(), Fa
     // Those whom access control lists keep from fencing may not see the lists, but are denied the history as well.
     match source
         .live()?
-        .call(&Request::History, None)
+        .request(&Request::History, None)
         .map_err(of_daemon)
     {
         Err(Failure { code, text }) if code == exit::INSUFFICIENT_PRIVILEGE => {

@@ -23,7 +23,7 @@ use client::{
     source::{Source, of_daemon},
     time,
 };
-use crmd_core::{record::RecordKind, request::Request};
+use crmd_core::{record::RecordKind, v2::Request};
 use diagnosis::drill::claim::{self, Ban, Claim};
 use nix::{
     sys::signal::{Signal, kill},
@@ -323,7 +323,7 @@ pub(super) fn retry(
 }
 
 fn own_life(source: &mut Source) -> Result<u64, Failure> {
-    let live = source.live()?.state().map_err(of_daemon)?;
+    let live = source.live()?.view().map_err(of_daemon)?;
     let own = live.members.iter().find(|m| *m.node == *live.node);
     Ok(own.map_or(0, |m| m.life))
 }
@@ -360,12 +360,8 @@ fn fence(node: &str, time: Duration) -> Result<(), Failure> {
 
 fn note(source: &mut Source, deed: &Deed) -> Result<(), Failure> {
     for what in deed.lines() {
-        let request = Request::Record {
-            origin: origin(),
-            kind: RecordKind::Done,
-            what,
-        };
-        source.live()?.call(&request, None).map_err(of_daemon)?;
+        let request = Request::record(origin(), RecordKind::Done, what);
+        source.live()?.request(&request, None).map_err(of_daemon)?;
     }
     Ok(())
 }
@@ -430,14 +426,10 @@ fn forget_failure(source: &mut Source, resource: &str) -> Result<(), Failure> {
             configuration::set_transient(source, &own, &name, None)
         });
     }
-    let request = Request::Cleanup {
-        resource: Some(resource.to_owned()),
-        node: Some(own.as_str().into()),
-        failed_only: true,
-    };
+    let request = Request::cleanup(Some(resource.to_owned()), Some(own.as_str().into()), true);
     source
         .live()?
-        .call(&request, None)
+        .request(&request, None)
         .map(drop)
         .map_err(of_daemon)
 }

@@ -19,7 +19,7 @@ use client::{
     source::{Source, of_daemon},
     time,
 };
-use crmd_core::view::{MemberView, NodeView};
+use crmd_core::{v2::NodeView, view::MemberView};
 use dashboard::model::Entry;
 use diagnosis::{
     drill::{Forecast, Placement, failures},
@@ -87,7 +87,7 @@ impl<'d> Watch<'d> {
         max_downtime_ms: Option<u64>,
         hold_ms: Option<u64>,
     ) -> Result<Self, Failure> {
-        let first = source.live()?.state().map_err(of_daemon)?;
+        let first = source.live()?.view().map_err(of_daemon)?;
         let document = source.document()?;
         Ok(Self {
             plan,
@@ -375,7 +375,7 @@ impl<'d> Watch<'d> {
     }
 
     fn look(&mut self, source: &mut Source) -> Result<(), Failure> {
-        self.live = source.live()?.state().map_err(of_daemon)?;
+        self.live = source.live()?.view().map_err(of_daemon)?;
         let view = View::of(&source.document()?, time::now_s());
         self.placement = Placement::of(&view);
         let new = failures(&view)

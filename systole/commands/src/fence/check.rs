@@ -16,7 +16,7 @@ use client::{
     source::{Source, of_daemon},
     values,
 };
-use crmd_core::{request::Request, view::MemberView};
+use crmd_core::{v2::Request, view::MemberView};
 use diagnosis::status::{Now, numbered, pauses, wiring};
 use proto::fencing::CheckRequest;
 use scheduler::view::View;
@@ -62,7 +62,7 @@ impl Check {
             // If this user may not ask for that, the device's next monitor finds the failure.
             let _ = source
                 .live()
-                .map(|daemon| daemon.call(&request, Some(PROBE_LIMIT)));
+                .map(|daemon| daemon.request(&request, Some(PROBE_LIMIT)));
         }
         if live.quorate {
             note(&mut source, &cib, &report.targets);
@@ -145,10 +145,12 @@ fn probes(targets: &[Target], view: &View) -> Vec<Request> {
             continue;
         }
         let nodes = device.running_on.iter().filter_map(|n| view.nodes.get(*n));
-        requests.extend(nodes.filter(|n| n.online).map(|node| Request::Cleanup {
-            resource: Some(device.name.clone()),
-            node: Some(node.name.as_str().into()),
-            failed_only: false,
+        requests.extend(nodes.filter(|n| n.online).map(|node| {
+            Request::cleanup(
+                Some(device.name.clone()),
+                Some(node.name.as_str().into()),
+                false,
+            )
         }));
     }
     requests
@@ -304,7 +306,7 @@ mod tests {
     fn a_device_that_fails_unnoticed_is_probed_again() {
         assert!(matches!(
             probes_after("failed", 0).as_slice(),
-            [Request::Cleanup { resource: Some(device), node: Some(node), failed_only: false }]
+            [Request::Cleanup { resource: Some(device), node: Some(node), failed_only: false, .. }]
                 if device == "power" && &**node == "alpha"
         ));
         assert!(probes_after("on", 0).is_empty());

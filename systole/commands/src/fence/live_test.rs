@@ -13,8 +13,7 @@ use client::{
 };
 use crmd_core::{
     confirmation::Confirmation,
-    request::Request,
-    v2::{self, LeftOff},
+    v2::{LeftOff, Request},
     view::MemberView,
 };
 use diagnosis::status;
@@ -80,7 +79,7 @@ impl LiveTest {
     /// The state of the node before the test.
     fn target(&self, source: &mut Source) -> Result<MemberView, Failure> {
         let own = source.own_node();
-        let members = source.live()?.state().map_err(of_daemon)?.members;
+        let members = source.live()?.view().map_err(of_daemon)?.into_members();
         let mut members = members.into_iter();
         let member = members.find(|m| m.node.eq_ignore_ascii_case(&self.node));
         let member = member.ok_or_else(|| {
@@ -141,7 +140,7 @@ impl LiveTest {
         let until = begun + Duration::from_millis(self.wait);
         let mut has_told = false;
         while Instant::now() < until {
-            let members = daemon.state().map_err(of_daemon)?.members;
+            let members = daemon.view().map_err(of_daemon)?.into_members();
             let mut members = members.iter();
             let is_back =
                 |m: &&MemberView| m.node == *node && m.state == "online" && m.life > before.life;
@@ -152,7 +151,7 @@ impl LiveTest {
                 ));
                 let limit = until.saturating_duration_since(Instant::now());
                 daemon
-                    .call(&Request::WaitIdle, Some(limit))
+                    .request(&Request::WaitIdle, Some(limit))
                     .map_err(of_daemon)?;
                 output.line(&format!(
                     "The cluster is idle after {}.",
@@ -186,9 +185,7 @@ impl LiveTest {
 
 /// What a fencing daemon reports if it cannot switch the node on again after this life.
 fn failed_power_on(daemon: &mut Daemon, fenced: &MemberView) -> Option<LeftOff> {
-    let level = daemon.state().ok()?.level();
-    let answer = daemon.request(&v2::Request::LeftOff.written_for(level), None);
-    let mut reports = answer.ok()?.into_left_off().into_iter();
+    let mut reports = daemon.reports(None).ok()?.left_off.into_iter();
     let found = reports.find(|(node, it)| *node == fenced.node && it.life_number == fenced.life);
     found.map(|(_, failure)| failure)
 }

@@ -10,7 +10,7 @@ use client::{
     source::{Source, of_daemon},
     time, values,
 };
-use crmd_core::{request::Request, view::PauseView};
+use crmd_core::{v2::Request, view::PauseView};
 use diagnosis::status::{
     Now, pauses,
     pending::{self, Pending},
@@ -94,14 +94,14 @@ impl Disable {
             ));
             return Ok(exit::OK);
         }
-        let request = Request::PauseFencing {
-            node: self.node.as_deref().map(Into::into),
-            for_ms: self.for_ms,
-            refuses: self.requests == Requests::Refuse,
-            reason: self.reason.clone(),
-            origin: who(&source),
-        };
-        source.live()?.call(&request, None).map_err(of_daemon)?;
+        let request = Request::pause_fencing(
+            self.node.as_deref().map(Into::into),
+            self.for_ms,
+            self.requests == Requests::Refuse,
+            self.reason.clone(),
+            who(&source),
+        );
+        source.live()?.request(&request, None).map_err(of_daemon)?;
         let lasting = time::lasting(self.for_ms);
         output.line(&match &self.node {
             Some(node) => format!(
@@ -113,7 +113,7 @@ impl Disable {
                  resources wait. To resume earlier: systole fence enable"
             ),
         });
-        let members = source.live()?.state().map_err(of_daemon)?.members;
+        let members = source.live()?.view().map_err(of_daemon)?.into_members();
         if members.iter().any(|m| m.watchdog_ms.is_some()) {
             output.line(
                 "Watchdogs keep running: a node that loses the quorum or hangs is still reset.",
@@ -190,11 +190,8 @@ impl Enable {
         lasting: &[PauseView],
         output: &mut Output,
     ) -> Result<(), Failure> {
-        let request = Request::ResumeFencing {
-            node: self.node.as_deref().map(Into::into),
-            origin: who(source),
-        };
-        source.live()?.call(&request, None).map_err(of_daemon)?;
+        let request = Request::resume_fencing(self.node.as_deref().map(Into::into), who(source));
+        source.live()?.request(&request, None).map_err(of_daemon)?;
         output.line(&match &self.node {
             Some(node) if pauses::covers(lasting, node) => format!(
                 "Fencing of {node} stays paused with that of all nodes; to end that: systole fence enable"
@@ -210,8 +207,8 @@ impl Cancel {
     pub(super) fn run(&self, output: &mut Output) -> Result<u8, Failure> {
         let mut source = Source::from_environment()?;
         let target = self.node.as_str().into();
-        let request = Request::CancelFencing { target };
-        source.live()?.call(&request, None).map_err(of_daemon)?;
+        let request = Request::cancel_fencing(target);
+        source.live()?.request(&request, None).map_err(of_daemon)?;
         output.line(&format!("The request to fence {} is cancelled.", self.node));
         let unclean = pending::unclean(&Now::look(&mut source)?.view);
         for pending in unclean

@@ -19,7 +19,7 @@ use client::{
     source::{Source, of_daemon},
     values,
 };
-use crmd_core::{request::Request, view::MemberView};
+use crmd_core::{v2::Request, view::MemberView};
 use device::{Form, Parameters};
 use login::{Login, Password};
 use proto::fencing::{CheckRequest, KeepRequest, Machine};
@@ -75,7 +75,7 @@ impl Setup {
     pub(super) fn run(&self, output: &mut Report) -> Result<u8, Failure> {
         output.set("changed", json!(false));
         let mut source = Source::from_environment()?;
-        let mut live = source.live()?.state().map_err(of_daemon)?;
+        let mut live = source.live()?.view().map_err(of_daemon)?;
         let nodes: Vec<String> = check::may_be_fenced(&live.members, &source.document()?)
             .map(str::to_owned)
             .collect();
@@ -229,8 +229,10 @@ impl Setup {
         fencing: &mut Fencing,
     ) -> Result<evaluation::Report, Failure> {
         // If it does not start, the check below reports that.
-        let _ = source.live()?.call(&Request::WaitIdle, Some(START_LIMIT));
-        let live = source.live()?.state().map_err(of_daemon)?;
+        let _ = source
+            .live()?
+            .request(&Request::WaitIdle, Some(START_LIMIT));
+        let live = source.live()?.view().map_err(of_daemon)?;
         let nodes: Vec<String> = check::may_be_fenced(&live.members, &source.document()?)
             .map(str::to_owned)
             .collect();
@@ -307,13 +309,9 @@ fn forget_failures(source: &mut Source, id: &str) -> Result<(), Failure> {
         .iter()
         .filter_map(|f| view.resources.get(f.resource));
     if failed.any(|device| device.name == id) {
-        let request = Request::Cleanup {
-            resource: Some(id.to_owned()),
-            node: None,
-            failed_only: true,
-        };
+        let request = Request::cleanup(Some(id.to_owned()), None, true);
         // If that fails, the device still fences, and the status names the failure.
-        let _ = source.live()?.call(&request, Some(START_LIMIT));
+        let _ = source.live()?.request(&request, Some(START_LIMIT));
     }
     Ok(())
 }

@@ -35,7 +35,7 @@ pub(crate) fn others(source: &mut Source, limit: Duration) -> Result<(), Failure
     }
     let (own, members) = (
         source.own_node(),
-        source.live()?.state().map_err(of_daemon)?.members,
+        source.live()?.view().map_err(of_daemon)?.into_members(),
     );
     let here = members.iter().filter(|m| m.is_here() && !m.witness);
     let nodes: Vec<String> = here.map(|m| m.node.to_string()).collect();
@@ -74,7 +74,7 @@ pub(crate) fn others(source: &mut Source, limit: Duration) -> Result<(), Failure
     }
     let continues = source
         .live()?
-        .state()
+        .view()
         .map_err(of_daemon)?
         .continues_without_voters;
     let takes_any_majority =
@@ -157,7 +157,7 @@ fn wait_until_gone(source: &mut Source, nodes: &[String], limit: Duration) -> Re
             return Err(Failure::new(exit::TIMEOUT, text));
         }
         thread::sleep(PAUSE);
-        let members = source.live()?.state().map_err(of_daemon)?.members;
+        let members = source.live()?.view().map_err(of_daemon)?.into_members();
         left.retain(|node| {
             members
                 .iter()

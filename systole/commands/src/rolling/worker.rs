@@ -24,10 +24,7 @@ use client::{
     source::{Source, of_daemon},
     time,
 };
-use crmd_core::{
-    electorate::Rules,
-    request::{Request, Response},
-};
+use crmd_core::electorate::Rules;
 use scheduler::view::{NodeKind, View};
 use std::{
     fs::OpenOptions,
@@ -131,7 +128,7 @@ pub(super) fn run(source: &mut Source) -> Result<(), Failure> {
 /// Returns this node's document if it is the cluster's. After a restart of the daemon, it shows earlier plans for a while.
 fn current_document(source: &mut Source) -> Result<Option<Element>, Failure> {
     let incarnation = |source: &mut Source| -> Result<Option<u64>, Failure> {
-        let state = source.live()?.state().map_err(of_daemon)?;
+        let state = source.live()?.view().map_err(of_daemon)?;
         let own = state.members.iter().find(|m| *m.node == *state.node);
         Ok(own
             .filter(|m| state.keeps_up && m.state == "online")
@@ -158,7 +155,7 @@ pub(super) fn await_document(source: &mut Source, limit: Duration) -> Result<Ele
 }
 
 fn look_at(source: &mut Source, plan: &Plan, checkpoint: &mut Checkpoint) -> Result<(), Failure> {
-    let state = source.live()?.state().map_err(of_daemon)?;
+    let state = source.live()?.view().map_err(of_daemon)?;
     let member = |name: Option<&str>| state.members.iter().find(|m| Some(&*m.node) == name);
     if let Some(own) = member(Some(&state.node)).filter(|own| own.is_remote()) {
         return remote::serve(source, plan, own.life);
@@ -205,7 +202,7 @@ fn look_at(source: &mut Source, plan: &Plan, checkpoint: &mut Checkpoint) -> Res
 fn see(source: &mut Source, document: &Element, plan: &Plan) -> Result<Sight, Failure> {
     let (own, now_s) = (plan.turn().unwrap_or_default().to_owned(), time::now_s());
     let view = View::of(document, now_s);
-    let state = source.live()?.state().map_err(of_daemon)?;
+    let state = source.live()?.view().map_err(of_daemon)?;
     let member = state.members.iter().find(|m| *m.node == *own);
     let node = view.nodes.iter().find(|n| n.name == own);
     let cost = match plan.phase == Phase::Checking && !plan.is_forced {
@@ -425,9 +422,9 @@ pub(super) fn unrest(view: &View) -> Option<String> {
 /// Why the quorum needs this node. A witness counts too, although the scheduler does not know it.
 pub(super) fn need_of_vote(source: &mut Source, node: &str) -> Result<Option<String>, Failure> {
     let daemon = source.live()?;
-    let view = daemon.state().map_err(of_daemon)?;
-    let rules = match daemon.call(&Request::PrivateAttributes, None) {
-        Ok(Response::PrivateAttributes(all)) => Rules::told_by(&view.node, &all),
+    let view = daemon.view().map_err(of_daemon)?;
+    let rules = match daemon.reports(None) {
+        Ok(reports) => reports.rules,
         // The stricter quorum promises nothing that would not hold.
         _ => {
             let mut rules = Rules::default();

@@ -1,7 +1,7 @@
 //! Finds fence devices that do not work. Those without a monitor are checked, all at once, through the fencing daemon of this node.
 
 use super::{Problem, fencing::Fencing, problem};
-use crate::private_attributes;
+use crate::reports;
 use cib::{Element, fencing::Action, marks::UNFENCEABLE};
 use client::{nodes, source::Source};
 use crmd_core::{confirmation::Confirmation, ids::NodeName, v2, view::NodeView};
@@ -100,19 +100,12 @@ pub(super) fn silence(nodes: &[&str]) -> Option<Problem> {
 
 /// The nodes that are still off because a fencing daemon, on any node, has failed to switch them on again.
 pub(super) fn left_off(source: &mut Source, live: &NodeView) -> Vec<Problem> {
-    let request = v2::Request::LeftOff.written_for(live.level());
-    let daemon = source.live().ok();
-    let answer = daemon.and_then(|daemon| {
-        daemon
-            .request(&request, Some(private_attributes::LIMIT))
-            .ok()
-    });
-    let reports = answer.into_iter().flat_map(v2::Response::into_left_off);
+    let reports = reports::ask(source).unwrap_or_default().left_off;
     let is_current = |(node, failure): &(NodeName, v2::LeftOff)| {
         let mut members = live.members.iter();
         members.any(|m| m.node == *node && m.life == failure.life_number && !m.is_here())
     };
-    let problems = reports.filter(is_current).map(|(node, failure)| {
+    let problems = reports.into_iter().filter(is_current).map(|(node, failure)| {
         problem(
             failure.describe(&node),
             format!("check the device (systole fence check); to switch it on now: stonith_admin --unfence {node}"),
@@ -125,7 +118,7 @@ pub(super) fn left_off(source: &mut Source, live: &NodeView) -> Vec<Problem> {
 pub(super) fn rebooting(source: &mut Source, live: &NodeView, now_s: i64) -> Vec<String> {
     let off = Vec::from_iter(live.members.iter().filter(|m| m.state == "off"));
     let daemon = source.live().ok().filter(|_| !off.is_empty());
-    let (request, limit) = (v2::Request::fence_history(None), private_attributes::LIMIT);
+    let (request, limit) = (v2::Request::fence_history(None), reports::LIMIT);
     let answer = daemon.and_then(|daemon| daemon.request(&request, Some(limit)).ok());
     let Some(v2::Response::FenceHistory(records)) = answer else {
         return Vec::new();

@@ -18,8 +18,7 @@ pub fn has_plain_majority(source: &mut Source) -> Option<bool> {
 
 /// Which quorum the cluster has. `None` if the daemon cannot be asked.
 pub fn rules(source: &mut Source) -> Option<Rules> {
-    let all = crate::private_attributes::ask(source)?;
-    Some(Rules::told_by(&source.own_node(), &all))
+    Some(crate::reports::ask(source)?.rules)
 }
 
 /// Says what must happen before an option of a higher feature level can take effect.

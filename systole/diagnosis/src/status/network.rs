@@ -16,7 +16,7 @@ use std::{
     thread,
     time::Duration,
 };
-use transport::{config::Ports, links_down};
+use transport::config::Ports;
 
 /// The time after which an address counts as silent. By then the kernel has tried twice.
 const LIMIT: Duration = Duration::from_millis(1200);
@@ -176,16 +176,11 @@ pub(super) struct DownLink {
 
 /// The links that members report as down.
 pub(super) fn reported_down_links(source: &mut Source) -> Vec<DownLink> {
-    let all = crate::private_attributes::ask(source).unwrap_or_default();
-    let attributes = all
-        .iter()
-        .filter(|(_, name, _)| name == links_down::ATTRIBUTE);
-    let links = attributes.flat_map(|(node, _, value)| {
-        links_down::read(value).map(|(other, number)| DownLink {
-            number,
-            node: node.to_string(),
-            other: other.to_owned(),
-        })
+    let reports = crate::reports::ask(source).unwrap_or_default();
+    let links = reports.links_down.into_iter().map(|down| DownLink {
+        number: down.link,
+        node: down.node.to_string(),
+        other: down.peer.to_string(),
     });
     links.collect()
 }

@@ -7,7 +7,10 @@ use crate::{
     error::{LabError, While},
 };
 use clap::Args;
-use crmd_core::request::{CibChange, Request, Response};
+use crmd_core::{
+    request::CibChange,
+    v2::{Request, Response},
+};
 use proto::local::{CallRequest, local_client::LocalClient};
 use rustix::fs::statfs;
 use std::{

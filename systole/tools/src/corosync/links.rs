@@ -3,12 +3,11 @@
 use super::{Cluster, Links};
 use client::daemon::Daemon;
 use crmd_core::{
-    request::{Request, Response},
+    ids::NodeName,
     view::{MemberView, NodeView},
 };
 use rustix::net::sockopt;
 use std::net::{IpAddr, UdpSocket};
-use transport::links_down;
 
 /// A member, as this node sees it.
 struct Peer<'v> {
@@ -32,30 +31,28 @@ pub(super) fn show(cluster: &Cluster, wanted: &Links) -> String {
     text(peers, wanted, mtu)
 }
 
-/// Returns this node's attribute with the links that are down.
-fn down_links(view: &NodeView) -> Option<String> {
-    let answer = Daemon::connect()
-        .ok()?
-        .call(&Request::PrivateAttributes, None);
-    let Ok(Response::PrivateAttributes(all)) = answer else {
-        return None;
-    };
-    let mut all = all.into_iter();
-    let own = all.find(|(node, name, _)| **node == *view.node && name == links_down::ATTRIBUTE);
-    own.map(|(.., value)| value)
+/// Returns each peer that this node does not reach over some link, with the number of that link.
+fn down_links(view: &NodeView) -> Option<Vec<(NodeName, usize)>> {
+    let all = Daemon::connect().ok()?.reports(None).ok()?.links_down;
+    let own = all.into_iter().filter(|down| *down.node == *view.node);
+    Some(own.map(|down| (down.peer, down.link)).collect())
 }
 
-fn peers<'v>(view: &'v NodeView, down: &str, id: impl Fn(&str) -> &'v str) -> Vec<Peer<'v>> {
+fn peers<'v>(
+    view: &'v NodeView,
+    down: &[(NodeName, usize)],
+    id: impl Fn(&str) -> &'v str,
+) -> Vec<Peer<'v>> {
     let own = view.members.iter().find(|m| *m.node == *view.node);
     let unheard = own.map_or(&[][..], |m| &m.unheard);
     let peer = |member: &'v MemberView| {
-        let down = links_down::read(down).filter(|(node, _)| *node == &*member.node);
+        let down = down.iter().filter(|(peer, _)| *peer == member.node);
         Peer {
             id: id(&member.node),
             member,
             is_own: *member.node == *view.node,
             is_reachable: member.is_here() && !unheard.contains(&member.node.to_string()),
-            down: down.map(|(_, link)| link).collect(),
+            down: down.map(|(_, link)| *link).collect(),
         }
     };
     view.members.iter().map(peer).collect()
@@ -156,7 +153,9 @@ mod tests {
             _ => "2",
         };
         let wanted = Links::parse_from(["corosync-cfgtool", option]);
-        text(peers(&view, "c/1", id), &wanted, |_, _| Some(1500))
+        text(peers(&view, &[("c".into(), 1)], id), &wanted, |_, _| {
+            Some(1500)
+        })
     }
 
     #[test]

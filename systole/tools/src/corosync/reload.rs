@@ -50,7 +50,7 @@ pub(super) fn while_forming() -> Option<ExitCode> {
         if !is_starting
             || began.elapsed() >= FIRST_START
             || Daemon::connect()
-                .and_then(|mut it| it.state())
+                .and_then(|mut it| it.view())
                 .is_ok_and(|view| !view.members.is_empty())
         {
             return None;

@@ -2,9 +2,9 @@
 
 use cib::Element;
 use crmd_core::{
-    request::{RefusalKind, Request, Response},
-    state::FenceRecord,
-    view::NodeView,
+    request::RefusalKind,
+    v2::FenceRecord,
+    v2::{NodeView, Request, Response},
 };
 use scheduler::view::{Node, NodeKind, View};
 
@@ -25,7 +25,7 @@ pub(super) fn read(
     view: &mut View,
     wanted: &Wanted,
 ) -> Result<Live, DaemonError> {
-    let state = daemon.state()?;
+    let state = daemon.view()?;
     view.nodes.extend(coordinating_witness(&state));
     let summary = &mut view.summary;
     summary
@@ -43,7 +43,7 @@ pub(super) fn read(
     let resting = resting.iter().map(pauses::resting_line);
     Ok(Live {
         daemons: "running".to_owned(),
-        node: state.node,
+        node: state.node.clone(),
         fencing: fencing(daemon, wanted)?,
         pauses: state
             .pauses
@@ -93,7 +93,7 @@ fn fencing(daemon: &mut Daemon, wanted: &Wanted) -> Result<Vec<Fencing>, DaemonE
     if !agent_wants_fencing && !sections.iter().any(|s| wanted.show.sections.has(*s)) {
         return Ok(Vec::new());
     }
-    let answer = match daemon.call(&Request::FenceHistory { target: None }, None) {
+    let answer = match daemon.request(&Request::fence_history(None), None) {
         // A remote node that reaches no member says so, and shows what it has.
         Err(DaemonError::Refused(it)) if it.kind == RefusalKind::NoQuorum => return Ok(Vec::new()),
         answer => answer?,
@@ -156,15 +156,17 @@ mod tests {
 
     #[test]
     fn who_asked_is_not_what_did_it() {
-        let record = |origin: &str| FenceRecord {
-            intent: "1".to_owned(),
-            target: "beta".into(),
-            action: "off".to_owned(),
-            origin: origin.to_owned(),
-            result: None,
-            device: "power".to_owned(),
-            by: Some("gamma".into()),
-            at_s: 0,
+        let record = |origin: &str| {
+            FenceRecord::from(crmd_core::entry::FenceRecord {
+                intent: "1".to_owned(),
+                target: "beta".into(),
+                action: "off".to_owned(),
+                origin: origin.to_owned(),
+                result: None,
+                device: "power".to_owned(),
+                by: Some("gamma".into()),
+                at_s: 0,
+            })
         };
         let asked = event(record("stonith_admin.12@alpha (user 0): it smokes"));
         assert_eq!(

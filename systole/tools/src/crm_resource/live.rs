@@ -14,7 +14,10 @@ use client::{
     resources::{self, Definition},
     source::{self, Source},
 };
-use crmd_core::request::{Refusal, RefusalKind, Request};
+use crmd_core::{
+    request::{Refusal, RefusalKind},
+    v2::Request,
+};
 use diagnosis::{view, waiting};
 use nix::sys::{
     signal::{SigSet, Signal},
@@ -69,7 +72,7 @@ fn rest(
         let look = own.map(|_| LOOK);
         let answer = source
             .live()?
-            .call(&Request::WaitIdle, left.into_iter().chain(look).min());
+            .request(&Request::WaitIdle, left.into_iter().chain(look).min());
         if signals.is_some_and(HeldSignals::has_arrived) {
             let text =
                 "interrupted: the configuration is as it was, so what has stopped starts again";
@@ -116,12 +119,9 @@ pub(super) fn clean(
     }
     let limit = limit(arguments)?;
     for resource in meant {
-        let request = Request::Cleanup {
-            resource,
-            node: node.as_deref().map(Into::into),
-            failed_only: arguments.cleanup,
-        };
-        let answer = source.live()?.call(&request, limit);
+        let request =
+            Request::cleanup(resource, node.as_deref().map(Into::into), arguments.cleanup);
+        let answer = source.live()?.request(&request, limit);
         answer.map_err(source::of_daemon)?;
     }
     output.line(&format!("Cleaned up {what} on {on}"));

@@ -8,7 +8,7 @@ mod watchdog;
 
 use crate::{
     cause::{self, Cause},
-    command::{FenceOrder, Severity},
+    command::Severity,
     confirmation::Confirmation,
     entry::{self, Grade},
     ids::{NodeName, Term},
@@ -30,7 +30,7 @@ use crate::{
         peers::{clocks::Clocks, roster::Roster},
     },
     state::Intent,
-    v2::Entry,
+    v2::{Entry, FenceOrder},
 };
 use cib::fencing::{Action, Kind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -548,6 +548,8 @@ impl Operations {
             at_once: false,
             term,
             origin: f.origin.clone(),
+            purpose: Cause::of(intent, &f.target, &f.origin).purpose(),
+            ends_reboot: None,
         };
         if newer && f.action.fences() && f.life_number > 0 {
             self.ended(cx, intent, Ok(Grade::NewLife), String::new(), None);

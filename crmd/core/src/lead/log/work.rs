@@ -331,12 +331,12 @@ impl Lead<'_> {
     pub(in crate::lead) fn work_applied(&mut self, entry: &Entry) {
         match entry {
             Entry::Cib { requests, .. } => self.changes_applied(requests),
-            Entry::MemberAdded(member) => {
+            Entry::MemberJoined(member) => {
                 let Some(origin) = self.c.work.joining.remove(&member.node) else {
                     return;
                 };
                 let members = self.local.facts.members_known_to(&member.node);
-                let member = member.clone();
+                let member = member.clone().into();
                 self.reply(&origin, Response::Joined { member, members });
             }
             _ => {}
@@ -904,7 +904,7 @@ impl Lead<'_> {
             raft_id: member.raft_id,
             witness,
         });
-        let proposal = self.propose(Entry::MemberAdded(member));
+        let proposal = self.propose(Entry::MemberJoined(member.into()));
         self.remember(proposal, Purpose::Join(node));
     }
 

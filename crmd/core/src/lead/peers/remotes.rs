@@ -12,9 +12,8 @@ use crate::{
         cycle::remotes::{is_connected, is_unseen},
         findings::{Finding, SLOW_MS, finding},
     },
-    message::Beat,
     state::RESOURCE_NAMES,
-    v2::Message,
+    v2::{Beat, Message},
 };
 use disclosed::Disclosed;
 use std::collections::{BTreeMap, BTreeSet};

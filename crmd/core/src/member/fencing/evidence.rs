@@ -11,12 +11,12 @@ pub(crate) use weight::Weight;
 
 use super::lifecycle::{Phase, Report};
 use crate::{
-    command::FenceOrder,
     entry::Grade,
     ids::NodeName,
     input::FenceOutcome,
     invariant::{Checked, ensure},
     message::Proof,
+    v2::FenceOrder,
 };
 use cib::fencing::Action;
 use std::collections::BTreeMap;

@@ -10,8 +10,7 @@ use crate::{
     entry::{FenceTime, Grade},
     ids::NodeName,
     member::peers::roster::Roster,
-    message::Beat,
-    v2::Entry,
+    v2::{Beat, Entry},
 };
 use cib::{Element, fencing::Action};
 use serde::{Deserialize, Serialize};

@@ -2,13 +2,13 @@
 
 use super::pauses::ActivePauses;
 use crate::{
-    cause::THE_CLUSTER,
-    command::{FenceOrder, Severity},
+    cause::{Cause, THE_CLUSTER},
+    command::Severity,
     ids::{NodeName, Term},
     input::{ClientId, FenceOutcome},
     member::{Outbox, peers::roster::Roster},
     request::{RefusalKind, refused},
-    v2::Response,
+    v2::{FenceOrder, Response},
 };
 use cib::fencing::{Action, Purpose};
 use std::collections::BTreeMap;
@@ -104,9 +104,17 @@ impl OwnOrders {
         } else {
             Purpose::EndOfReboot
         };
-        let (intent, origin) = match why {
-            Why::Absent => (purpose.id(&unique("absent")), origin_of_absent(target)),
-            Why::Other(origin) => (unique("alone"), origin),
+        let (intent, purpose, origin) = match why {
+            Why::Absent => (
+                purpose.id(&unique("absent")),
+                purpose,
+                origin_of_absent(target),
+            ),
+            Why::Other(origin) => {
+                let intent = unique("alone");
+                let purpose = Cause::of(&intent, target, &origin).purpose();
+                (intent, purpose, origin)
+            }
         };
         FenceOrder {
             intent,
@@ -119,6 +127,8 @@ impl OwnOrders {
             at_once: true,
             term: sender.term,
             origin,
+            purpose,
+            ends_reboot: None,
         }
     }
 

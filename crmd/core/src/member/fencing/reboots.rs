@@ -11,10 +11,11 @@ use crate::{
     ids::NodeName,
     input::{DeviceSays, FenceOutcome},
     member::peers::roster::Roster,
+    protocol::compat::orders::id_for_end_of,
     state::Intent,
     v2::Entry,
 };
-use cib::fencing::{Action, Purpose};
+use cib::fencing::Action;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -77,7 +78,7 @@ impl OpenReboots {
                     .retain(|target, open| target != node || life.number <= open.life_number);
             }
             Entry::MemberRemoved { node } => drop(self.0.remove(node)),
-            Entry::MemberAdded(member) => drop(self.0.remove(&member.node)),
+            Entry::MemberJoined(member) => drop(self.0.remove(&member.node)),
             _ => {}
         }
     }
@@ -86,11 +87,6 @@ impl OpenReboots {
         self.0
             .retain(|node, open| node != target || !is_over(&open.intent));
     }
-}
-
-/// The id of the order that ends a reboot.
-pub(crate) fn order_for(reboot: &str) -> String {
-    Purpose::EndOfReboot.id(reboot)
 }
 
 /// What the reboots depend on.
@@ -196,14 +192,17 @@ impl Attempt {
 impl PowerOns {
     /// Forgets the reboots that the log has closed.
     pub(crate) fn keep(&mut self, open: &[Reboot]) {
-        let is_open = |order: &String| open.iter().any(|r| order_for(&r.record.intent) == *order);
+        let is_open = |order: &String| {
+            open.iter()
+                .any(|r| id_for_end_of(&r.record.intent) == *order)
+        };
         self.attempts.retain(|order, _| is_open(order));
         self.questions.retain(|order, _| is_open(order));
     }
 
     /// What is known of the target's power, if its devices have been asked.
     pub(crate) fn look(&self, reboot: &Reboot) -> Option<Look> {
-        let question = self.questions.get(&order_for(&reboot.record.intent));
+        let question = self.questions.get(&id_for_end_of(&reboot.record.intent));
         question.map(|it| it.look)
     }
 
@@ -215,7 +214,7 @@ impl PowerOns {
             look: Look::Open,
         };
         self.questions
-            .insert(order_for(&reboot.record.intent), question);
+            .insert(id_for_end_of(&reboot.record.intent), question);
     }
 
     /// Takes what the devices say of a node.
@@ -233,7 +232,7 @@ impl PowerOns {
 
     fn of(&self, reboot: &Reboot) -> Option<Attempt> {
         self.attempts
-            .get(&order_for(&reboot.record.intent))
+            .get(&id_for_end_of(&reboot.record.intent))
             .copied()
     }
 
@@ -250,7 +249,7 @@ impl PowerOns {
             is_first: self.of(reboot).is_none(),
         };
         self.attempts
-            .insert(order_for(&reboot.record.intent), attempt);
+            .insert(id_for_end_of(&reboot.record.intent), attempt);
     }
 
     /// Takes an outcome, if it belongs to one of these orders.

@@ -6,7 +6,6 @@
 use super::devices::Devices;
 use crate::{
     broken::{self, Breakage},
-    command::FenceOrder,
     entry::SbdDaemon,
     ids::NodeName,
     input::FenceOutcome,
@@ -15,7 +14,7 @@ use crate::{
         peers::roster::Roster,
     },
     status::Statuses,
-    v2::Entry,
+    v2::{Entry, FenceOrder},
     view::WIRING,
 };
 use cib::{

@@ -10,7 +10,6 @@ use super::{
 };
 use crate::{
     attributes::Published,
-    command::FenceOrder,
     entry::{Grade, Miswiring},
     input::FenceOutcome,
     member::{
@@ -18,7 +17,7 @@ use crate::{
         fixture::{Scene, life},
     },
     status::{Others, Own},
-    v2::{Command, Entry},
+    v2::{Command, Entry, FenceOrder},
 };
 use cib::{Element, fencing::Action};
 
@@ -157,7 +156,7 @@ fn switching_a_node_on_leaves_the_proof_of_its_end() {
     let order = bench.order("b", Action::On);
     bench.engine().fire(order, Record::OpenOrder).unwrap();
     assert!(
-        matches!(bench.out.last(), Some(Command::Fence { order, .. }) if order.action() == Action::On)
+        matches!(bench.out.last(), Some(Command::Fence { order, .. }) if Action::of(&order.action) == Action::On)
     );
     assert_eq!(bench.open_orders(), 0);
     assert!(bench.proofs().is_proven_down(&"b".into()));

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     broken::{self, Breakage},
-    command::{FenceOrder, Severity},
+    command::Severity,
     entry::{Grade, Miswiring},
     ids::NodeName,
     input::DeviceSays,
@@ -20,7 +20,7 @@ use crate::{
         findings::{Finding, finding},
         peers::roster::Roster,
     },
-    v2::{Command, Entry},
+    v2::{Command, Entry, FenceOrder},
     view::WIRING,
 };
 use cib::fencing::Kind;

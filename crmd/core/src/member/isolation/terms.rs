@@ -2,7 +2,6 @@
 
 use super::possible_starts::PossibleStarts;
 use crate::{
-    attributes::Attribute,
     level::Level,
     member::{Facts, Local, quorum::chosen},
     state::Replicated,
@@ -17,7 +16,6 @@ pub(crate) struct WithoutFencing {
     pub(crate) possible_starts: PossibleStarts,
     /// The result of [`Replicated::stakes_in`] for the present configuration.
     pub(crate) stakes: Option<Stakes>,
-    told: Option<Option<Told>>,
 }
 
 impl Replicated {
@@ -68,15 +66,13 @@ impl Facts {
 }
 
 impl Local {
-    pub(crate) fn tell_terms(&mut self) {
+    /// The terms on which the cluster takes over from a lost node, or `None` while fencing is enabled.
+    pub(crate) fn takeover_terms(&self) -> Option<Told> {
         let facts = &self.facts;
-        let told = (!facts.options.fencing).then(|| Told {
+        (!facts.options.fencing).then(|| Told {
             choice: facts.state.without_fencing,
             times: facts.takeover_times(),
             pair_goes_on: facts.pair_goes_on(),
-        });
-        if self.facts.without_fencing.told.replace(told) != Some(told) {
-            self.publish(Attribute::WithoutFencing(told));
-        }
+        })
     }
 }

@@ -400,11 +400,14 @@ impl Replicated {
             Entry::Recorded { request, .. } => {
                 self.take_once(std::slice::from_ref(request), entry);
             }
-            Entry::MemberAdded(member) => self.add_member(member),
-            Entry::MemberMoved(member) if self.name_of(member.raft_id) == Some(&member.node) => {
-                self.add_member(member);
+            Entry::MemberJoined(member) => self.add_member(&member.clone().into()),
+            Entry::MemberReaddressed(member)
+                if self.name_of(member.raft_id) == Some(&member.node) =>
+            {
+                self.add_member(&member.clone().into());
             }
-            Entry::MemberMoved(_) => {}
+            // The earlier forms have been translated before they get here.
+            Entry::MemberReaddressed(_) | Entry::MemberAdded(_) | Entry::MemberMoved(_) => {}
             Entry::MemberRemoved { node } => {
                 if let Some(gone) = self.members.remove(node) {
                     self.witnesses.remove(&gone.member.raft_id);

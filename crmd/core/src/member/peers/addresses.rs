@@ -18,8 +18,9 @@ use crate::{
         peers::roster::Roster,
     },
     membership::HEARD_BEATS,
-    message::{Beat, PeerIdentity},
+    message::PeerIdentity,
     state::Replicated,
+    v2::Beat,
     view::ADDRESSES_WAIT,
 };
 use std::collections::BTreeMap;

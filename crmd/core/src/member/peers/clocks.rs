@@ -10,10 +10,9 @@ use crate::{
     ids::{Life, NodeName, Now},
     input::AgentOutcome,
     member::Outbox,
-    message::Beat,
     state::Replicated,
     status::{HeldStatus, Others, Own},
-    v2::Entry,
+    v2::{Beat, Entry},
 };
 use cib::Element;
 use std::{borrow::Cow, collections::BTreeMap};

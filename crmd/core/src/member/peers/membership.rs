@@ -15,10 +15,10 @@ use crate::{
     ids::{Life, NodeName, RaftId, Stamp, Term},
     input::HostFinding,
     invariant::{Checked, ensure},
-    message::{Beat, PeerIdentity},
+    message::PeerIdentity,
     settings::Settings,
     tolerance::Tolerance,
-    v2::{Command, Message},
+    v2::{Beat, Command, Message},
 };
 use lateness::Lateness;
 use stalls::Stalls;

@@ -4,9 +4,9 @@ use crate::{
     attributes,
     ids::NodeName,
     journal::JournalRecord,
-    message::{Beat, NodeStatus},
+    message::NodeStatus,
     request::{RefusalKind, refused},
-    v2::{Message, Request, Response},
+    v2::{Beat, Message, Request, Response},
 };
 use cib::{Element, options};
 
@@ -16,7 +16,7 @@ const MOST_BYTES: usize = 16 * 1024;
 /// Returns a remote node's message without what it may not say, unless nothing is left of it.
 pub(crate) fn accepted(from: &NodeName, message: Message) -> Option<Message> {
     Some(match message {
-        Message::Beat(beat) => Message::Beat(Beat {
+        Message::Heartbeat(beat) => Message::Heartbeat(Beat {
             coordinator: beat.coordinator.filter(|node| node != from),
             heard: Default::default(),
             lease_ms: 0,

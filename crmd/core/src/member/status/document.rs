@@ -5,7 +5,7 @@ use crate::{
     request::{PRIVATE, set_and_name},
     status::HeldStatus,
 };
-use cib::{Element, options::cluster};
+use cib::{Element, options::cluster, remote::SecretFile};
 use std::{borrow::Cow, collections::BTreeSet, iter::once};
 
 /// A node as the document shows it.
@@ -73,7 +73,8 @@ pub(crate) fn assemble(
     }
     unseen.into_iter().for_each(|state| status.push(state));
     let tickets = cib.child("status").and_then(|s| s.child("tickets"));
-    tickets.into_iter().for_each(|t| status.push(t.clone()));
+    let kept = tickets.into_iter().chain(SecretFile::list_in(cib));
+    kept.for_each(|part| status.push(part.clone()));
     document.retain_children(|c| c.name() != "status");
     document.push(status);
     document

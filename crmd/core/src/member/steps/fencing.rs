@@ -2,7 +2,7 @@
 
 use crate::{
     attributes::Attribute,
-    command::{FenceOrder, Severity},
+    command::Severity,
     electorate::Majority,
     entry::Grade,
     ids::NodeName,
@@ -13,19 +13,20 @@ use crate::{
         fencing::{
             Engine, Record, open_orders,
             own_orders::FenceRequest,
-            reboots::{self, Look, Reboot},
+            reboots::{Look, Reboot},
             watchdog,
         },
         peers::roster::Roster,
     },
     membership::Event,
-    message::{Beat, Proof},
+    message::Proof,
     pauses::PauseEnds,
+    protocol::compat::orders::id_for_end_of,
     request::{RefusalKind, refused},
-    v2::{Command, Entry, Message, Response},
+    v2::{Beat, Command, Entry, FenceOrder, Message, Response},
     view::Alone,
 };
-use cib::fencing::{Action, Kind};
+use cib::fencing::{Action, Kind, Purpose};
 use std::collections::BTreeSet;
 
 impl Local {
@@ -138,7 +139,9 @@ impl Local {
             }
             let sender = self.facts.sender();
             let order = FenceOrder {
-                intent: reboots::order_for(&record.intent),
+                intent: id_for_end_of(&record.intent),
+                purpose: Purpose::EndOfReboot,
+                ends_reboot: Some(record.intent.clone()),
                 target: record.target.clone(),
                 life_number: reboot.life_number,
                 action: Action::On.to_string(),

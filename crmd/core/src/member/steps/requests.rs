@@ -5,8 +5,10 @@ use crate::{
     executor::evaluated,
     ids::NodeName,
     member::Local,
+    protocol::compat::reports,
     request::PRIVATE,
-    v2::{Entry, FenceRecord, LeftOff, Request, Response},
+    v2::{Entry, FenceRecord, LeftOff, Reports, Request, Response},
+    view::NodeView,
 };
 
 impl Local {
@@ -29,10 +31,29 @@ impl Local {
                 Response::FencingPauses(self.facts.state.pauses.events.iter().cloned().collect())
             }
             Request::History => Response::History(self.facts.state.history_of_cluster()),
-            Request::LeftOff => Response::LeftOff(LeftOff::among(&self.private_attributes())),
-            Request::PrivateAttributes => Response::PrivateAttributes(self.private_attributes()),
+            Request::LeftOff => {
+                Response::LeftOff(reports::left_off_among(&self.private_attributes()))
+            }
+            Request::PrivateAttributes => {
+                let mut all = self.private_attributes();
+                reports::add_terms(&mut all, self.facts.me(), self.takeover_terms());
+                Response::PrivateAttributes(all)
+            }
             _ => return None,
         })
+    }
+
+    /// Collects what the members report for the tools.
+    pub(crate) fn reports(&self, view: &NodeView) -> Reports {
+        let mut reports = Reports::from_attributes(view, &self.private_attributes());
+        reports.rules.unfenced = self.takeover_terms();
+        reports
+    }
+
+    /// Publishes that this node's fencing daemon cannot switch `node` on again, or withdraws that report.
+    pub(crate) fn report_left_off(&mut self, node: &NodeName, report: Option<LeftOff>) {
+        let (name, value) = reports::left_off_attribute(node, report);
+        self.set_attribute(&name, value);
     }
 
     pub(crate) fn private_attributes(&self) -> Vec<(NodeName, String, String)> {
@@ -58,7 +79,11 @@ impl Local {
     }
 
     /// Answers an open request.
-    pub(crate) fn finish(&mut self, id: u64, response: Response) {
+    pub(crate) fn finish(&mut self, id: u64, mut response: Response) {
+        // A remote node gets the attributes from the coordinator, which does not know this node's terms.
+        if let Response::PrivateAttributes(all) = &mut response {
+            reports::add_terms(all, self.facts.me(), self.takeover_terms());
+        }
         if let Some(client) = self.requests.close(id) {
             self.out.reply(client, response);
         }

@@ -97,7 +97,7 @@ impl Replicated {
             Entry::TakeoverForgotten { node } if !self.members.contains_key(node) => {
                 return self.takeovers.forget(node);
             }
-            Entry::MemberAdded(member) => {
+            Entry::MemberJoined(member) => {
                 self.takeovers.forgotten.remove(&member.node);
                 let former = self.takeovers.removed.remove(&member.node);
                 if former.is_some() && self.level() >= Level::FIVE {

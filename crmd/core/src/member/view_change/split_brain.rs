@@ -10,9 +10,8 @@ use crate::{
     ids::{NodeName, Term},
     invariant::{Checked, ensure},
     member::{Outbox, fencing::evidence::Proofs, peers::roster::Roster, quorum::Quorum},
-    message::Beat,
     state::MemberState,
-    v2::Command,
+    v2::{Beat, Command},
 };
 use std::collections::BTreeSet;
 

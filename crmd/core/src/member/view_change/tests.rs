@@ -15,9 +15,8 @@ use crate::{
         fencing::{own_access::OwnAccess, power::Readiness},
         fixture::{POLICY, Scene, beat, life, names},
     },
-    message::Beat,
     status::{HeldStatus, Others, Statuses},
-    v2::{Command, Entry, Takeover},
+    v2::{Beat, Command, Entry, Takeover},
 };
 use cib::fencing::Action;
 

@@ -1,7 +1,7 @@
 //! Converts between the released types and their successors.
 
 use super::{forms::LAST_WITHOUT_SUCCESSORS, released};
-use crate::{entry, record, v2};
+use crate::{entry, message, record, v2, view};
 
 /// Converts an enum to its successor, and back if `down` is given. The variants under `same` have the same fields in both.
 macro_rules! conversions {
@@ -73,7 +73,11 @@ conversions! {
         Self::FenceResult { intent, target, life_number, result, device, by, at_s, .. } => {
             released::Entry::FenceResult { intent, target, life_number, result, device, by, at_s }
         }
-        new @ (Self::RebootOpened { .. } | Self::RebootEnded { .. } | Self::TakeoverForgotten { .. }) => {
+        new @ (Self::RebootOpened { .. }
+        | Self::RebootEnded { .. }
+        | Self::TakeoverForgotten { .. }
+        | Self::MemberJoined(_)
+        | Self::MemberReaddressed(_)) => {
             new.written_for(LAST_WITHOUT_SUCCESSORS).released()?
         }
         Self::UnprovenTakeover { .. } => return None,
@@ -107,6 +111,7 @@ conversions! {
         released::Message::ForwardReply { id, response } => Self::ForwardReply { id, response: response.into() },
     }
     down {
+        Self::Heartbeat(beat) => released::Message::Beat(beat.into()),
         Self::Forward { id, request_id, request } => released::Message::Forward { id, request_id, request: request.released()? },
         Self::ForwardReply { id, response } => released::Message::ForwardReply { id, response: response.released()? },
     }
@@ -242,8 +247,8 @@ conversions! {
         released::Command::Send { to, message } => Self::Send { to, message: message.into() },
         released::Command::Propose { proposal, entry } => Self::Propose { proposal, entry: entry.into() },
         released::Command::TakeOver(takeover) => Self::TakeOver(takeover.into()),
-        released::Command::Fence(order) => Self::Fence { order, without: Vec::new(), is_resumed: false },
-        released::Command::FenceWithout { order, devices } => Self::Fence { order, without: devices, is_resumed: false },
+        released::Command::Fence(order) => Self::Fence { order, without: Vec::new(), is_resumed: false, extension: v2::OrderExtension::default() },
+        released::Command::FenceWithout { order, devices } => Self::Fence { order, without: devices, is_resumed: false, extension: v2::OrderExtension::default() },
         released::Command::Reply { client, response } => Self::Reply { client, response: response.into() },
     }
     down {
@@ -254,6 +259,42 @@ conversions! {
         Self::Fence { order, without, .. } => released::Command::FenceWithout { order, devices: without },
         Self::Reply { client, response } => released::Command::Reply { client, response: response.released()? },
         Self::Sides(_) => return None,
+    }
+}
+
+/// Converts between two structs with the same fields. A field that is added to the successor makes this fail to compile, as a reminder
+/// that `forms` must then write the successor.
+macro_rules! same_fields {
+    ($old:path, $new:path { $($field:ident),* }) => {
+        impl From<$old> for $new {
+            fn from(old: $old) -> Self {
+                Self { $($field: old.$field),* }
+            }
+        }
+
+        impl From<$new> for $old {
+            fn from(new: $new) -> Self {
+                Self { $($field: new.$field),* }
+            }
+        }
+    };
+}
+
+same_fields! { entry::Member, v2::Member { node, raft_id, addresses, ports } }
+same_fields! { message::Beat, v2::Beat { term, coordinator, stamp, heard, sent_ms, echo_ms, lease_ms, load, storage_failing } }
+
+impl From<view::NodeView> for v2::NodeView {
+    fn from(released: view::NodeView) -> Self {
+        Self {
+            released,
+            reports: None,
+        }
+    }
+}
+
+impl From<v2::NodeView> for view::NodeView {
+    fn from(new: v2::NodeView) -> Self {
+        new.released
     }
 }
 

@@ -1,12 +1,19 @@
-//! Translates between the variants of feature level 6 and their earlier forms (safety.md, 30).
+//! Translates between the variants of feature levels 6 and 7 and their earlier forms (safety.md, 30).
+//!
+//! A heartbeat or a member leaves the core in its earlier form at every level, because that form holds all its fields, and because a
+//! shell that was written for release 0.6.0 looks for that form. Once a successor has gained a field, write the successor from level 7.
 
+use super::{
+    orders::{id_for_end_of, reboot_ended_by},
+    reports,
+};
 use crate::{
     attributes::Attribute,
     ids::NodeName,
     level::Level,
     v2::{Command, Entry, LeftOff, Message, Request, Response},
 };
-use cib::fencing::{Action, Purpose};
+use cib::fencing::Action;
 
 /// The highest level of the released types.
 pub(crate) const LAST_WITHOUT_SUCCESSORS: Level = Level::FIVE;
@@ -18,10 +25,10 @@ impl Entry {
     /// Returns the form that every member of a cluster with this level can read.
     #[must_use]
     pub fn written_for(self, level: Level) -> Self {
-        if level > LAST_WITHOUT_SUCCESSORS {
-            return self;
-        }
         match self {
+            Self::MemberJoined(member) => Self::MemberAdded(member.into()),
+            Self::MemberReaddressed(member) => Self::MemberMoved(member.into()),
+            new if level > LAST_WITHOUT_SUCCESSORS => new,
             Self::RebootOpened {
                 intent,
                 target,
@@ -29,7 +36,7 @@ impl Entry {
                 origin,
                 at_s,
             } => Self::FenceIntent {
-                intent: Purpose::EndOfReboot.id(&intent),
+                intent: id_for_end_of(&intent),
                 target,
                 life_number,
                 action: Action::On.to_string(),
@@ -41,7 +48,7 @@ impl Entry {
                 target,
                 reason,
             } => Self::FenceCalledOff {
-                intent: Purpose::EndOfReboot.id(&intent),
+                intent: id_for_end_of(&intent),
                 target,
                 reason,
             },
@@ -63,6 +70,8 @@ impl Entry {
     /// Returns what this means, if it is an earlier form. `is_gone`: whether an earlier takeover has removed a node.
     pub(crate) fn meant(&self, is_gone: impl Fn(&NodeName) -> bool) -> Option<Self> {
         Some(match self {
+            Self::MemberAdded(member) => Self::MemberJoined(member.clone().into()),
+            Self::MemberMoved(member) => Self::MemberReaddressed(member.clone().into()),
             Self::FenceIntent {
                 intent,
                 target,
@@ -71,7 +80,7 @@ impl Entry {
                 origin,
                 ..
             } => Self::RebootOpened {
-                intent: reboot_of(intent)?,
+                intent: reboot_ended_by(intent)?,
                 target: target.clone(),
                 life_number: *life_number,
                 origin: origin.clone(),
@@ -82,7 +91,7 @@ impl Entry {
                 target,
                 reason,
             } => Self::RebootEnded {
-                intent: reboot_of(intent)?,
+                intent: reboot_ended_by(intent)?,
                 target: target.clone(),
                 reason: reason.clone(),
             },
@@ -101,10 +110,31 @@ impl Entry {
     }
 }
 
-/// The intent of the reboot that an order to switch on belongs to.
-fn reboot_of(order: &str) -> Option<String> {
-    let reboot = order.strip_suffix(&Purpose::EndOfReboot.id(""))?;
-    Some(reboot.to_owned())
+impl Message {
+    /// Returns the successor of an earlier form, and any other message unchanged.
+    pub(crate) fn meant(self) -> Self {
+        match self {
+            Self::Beat(beat) => Self::Heartbeat(beat.into()),
+            other => other,
+        }
+    }
+
+    /// Returns the form that every member of a cluster with this level can read.
+    fn written_for(self, level: Level) -> Self {
+        match self {
+            Self::Heartbeat(beat) => Self::Beat(beat.into()),
+            Self::Forward {
+                id,
+                request_id,
+                request,
+            } => Self::Forward {
+                id,
+                request_id,
+                request: request.written_for(level),
+            },
+            other => other,
+        }
+    }
 }
 
 /// The name and the value of the attribute that asks for a departure.
@@ -123,7 +153,10 @@ impl Request {
                 let (name, value) = departure();
                 Self::Attribute { node, name, value }
             }
-            Self::ReportLeftOff { by, node, failure } => LeftOff::request(by, &node, failure),
+            Self::ReportLeftOff { by, node, failure } => {
+                let (name, value) = reports::left_off_attribute(&node, failure);
+                Self::attribute(by, name, value)
+            }
             Self::LeftOff => Self::PrivateAttributes,
             other => other,
         }
@@ -148,7 +181,7 @@ impl Response {
     pub fn into_left_off(self) -> Vec<(NodeName, LeftOff)> {
         match self {
             Self::LeftOff(reports) => reports,
-            Self::PrivateAttributes(all) => LeftOff::among(&all),
+            Self::PrivateAttributes(all) => reports::left_off_among(&all),
             _ => Vec::new(),
         }
     }
@@ -167,21 +200,9 @@ impl Command {
                 takeover.facts = facts.map(|entry| entry.written_for(level)).collect();
                 Self::TakeOver(takeover)
             }
-            Self::Send {
+            Self::Send { to, message } => Self::Send {
                 to,
-                message:
-                    Message::Forward {
-                        id,
-                        request_id,
-                        request,
-                    },
-            } => Self::Send {
-                to,
-                message: Message::Forward {
-                    id,
-                    request_id,
-                    request: request.written_for(level),
-                },
+                message: message.written_for(level),
             },
             other => other,
         }

@@ -2,6 +2,7 @@
 //!
 //! They travel as JSON over the service `Calls`. A daemon that does not know one answers UNIMPLEMENTED.
 
+use super::OrderExtension;
 use crate::{command::FenceOrder, sides::Report};
 use cib::routes::{Attempt, Outcome};
 use serde::{Deserialize, Serialize};
@@ -55,6 +56,9 @@ pub enum ToFencer {
         without: Vec<String>,
         /// An earlier coordinator may have given it too. Only root and the daemon's own user are believed in that.
         is_resumed: bool,
+        /// The fields that the released `order` lacks. [`super::FenceOrder::joined`] puts the two together.
+        #[serde(default)]
+        extension: OrderExtension,
     },
     /// Changes credentials of a configured device on this node alone, which must have no quorum.
     #[non_exhaustive]

@@ -1,5 +1,6 @@
 //! Everything a core asks its shell to do, as plain data.
 
+use super::OrderExtension;
 use super::{Entry, Message, Response};
 use crate::{
     command::{
@@ -124,6 +125,8 @@ pub enum Command {
         without: Vec<String>,
         /// An earlier coordinator has begun it, so a fencing daemon may already have carried it out.
         is_resumed: bool,
+        /// The fields that the released `order` lacks. [`super::FenceOrder::joined`] puts the two together.
+        extension: OrderExtension,
     },
     /// Answer a local caller.
     #[non_exhaustive]

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     agents::{AgentName, Declared},
-    command::{ExecId, FenceOrder, ProposalId, RunId},
+    command::{ExecId, ProposalId, RunId},
     entry::{Keys, Member, Ports},
     ids::{Index, NodeName, RaftId, RequestId, Term},
     input::{AgentOutcome, ClientId, DeviceSays, FenceOutcome, HostFinding, ProposeError},
@@ -45,6 +45,7 @@ constructors! {
 constructors! {
     Request:
     attribute => Attribute { node: NodeName, name: String, value: Option<String> }
+    dampened_attribute => DampenedAttribute { node: NodeName, name: String, value: Option<String>, delay_ms: u64 }
     cleanup => Cleanup { resource: Option<String>, node: Option<NodeName>, failed_only: bool }
     fence => Fence { target: NodeName, action: String, timeout_ms: u64, origin: String }
     confirm_down => ConfirmDown { target: NodeName, origin: String }
@@ -52,7 +53,10 @@ constructors! {
     fence_history => FenceHistory { target: Option<NodeName> }
     forget_fencing => ForgetFencing { target: Option<NodeName> }
     pause_fencing => PauseFencing { node: Option<NodeName>, for_ms: u64, refuses: bool, reason: String, origin: String }
+    resume_fencing => ResumeFencing { node: Option<NodeName>, origin: String }
+    cancel_fencing => CancelFencing { target: NodeName }
     make_token => MakeToken { digest: String, valid_s: u64 }
+    cancel_token => CancelToken { digest: String }
     change_keys => ChangeKeys { node: NodeName, from: Keys, to: Keys }
     record => Record { origin: String, kind: RecordKind, what: String }
     join => Join { digest: String, key: String, node: NodeName, addresses: Vec<String>, ports: Ports, witness: bool }
@@ -100,7 +104,6 @@ constructors! {
 
 constructors! {
     ToFencer:
-    execute => Execute { order: FenceOrder, without: Vec<String>, is_resumed: bool }
     correct_credentials => CorrectCredentials { device: String, changes: BTreeMap<String, String> }
     route => Route { device: String, attempt: cib::routes::Attempt, timeout_ms: u64 }
 }

@@ -35,7 +35,7 @@ pub enum Entry {
         /// Who made the changes, as `USER/TOOL`.
         origin: String,
     },
-    /// A node became a member.
+    /// The earlier form of [`Self::MemberJoined`].
     MemberAdded(Member),
     /// A node was permanently removed.
     #[non_exhaustive]
@@ -219,7 +219,7 @@ pub enum Entry {
     Miswired(Miswiring),
     /// A node was fenced in this time (safety.md, 19). From feature level 2.
     FenceTook(FenceTime),
-    /// A member has other addresses or ports (safety.md, 32). Void if it was removed meanwhile. From feature level 2.
+    /// The earlier form of [`Self::MemberReaddressed`]. From feature level 2.
     MemberMoved(Member),
     /// A generation begins (safety.md, 33). From feature level 3.
     Continued(Continuation),
@@ -277,6 +277,11 @@ pub enum Entry {
         /// Why no proof is needed.
         ground: Ground,
     },
+    /// A node became a member. Members can read this form from feature level 7.
+    MemberJoined(super::Member),
+    /// A member has other addresses or ports (safety.md, 32). The entry is void if the member was removed meanwhile. Members can read
+    /// this form from feature level 7.
+    MemberReaddressed(super::Member),
 }
 
 impl Entry {

@@ -1,11 +1,11 @@
 //! Messages between the cores of two members.
 
-use super::{Request, Response};
+use super::{Beat, Request, Response};
 use crate::{
     generation::Position,
     ids::{Life, NodeName, RequestId, Stamp, Term},
     journal::JournalRecord,
-    message::{Beat, NodeStatus, Order, Proof},
+    message::{self, NodeStatus, Order, Proof},
 };
 use serde::{Deserialize, Serialize};
 
@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Message {
-    /// Heartbeat, sent every heartbeat interval over every link.
-    Beat(Beat),
+    /// The earlier form of [`Self::Heartbeat`].
+    Beat(message::Beat),
     /// Changes in the sender's own status.
     #[non_exhaustive]
     StatusDelta {
@@ -148,4 +148,14 @@ pub enum Message {
     },
     /// Where the sender stands, for members without a quorum or of another generation. From feature level 3.
     Position(Box<Position>),
+    /// A heartbeat, sent every heartbeat interval over every link. Members can read this form from feature level 7.
+    Heartbeat(Beat),
+}
+
+impl Message {
+    /// Whether this is a heartbeat in either form. A shell sends heartbeats ahead of all other messages.
+    #[must_use]
+    pub fn is_heartbeat(&self) -> bool {
+        matches!(self, Self::Beat(_) | Self::Heartbeat(_))
+    }
 }

@@ -8,7 +8,7 @@ use client::{
     time,
 };
 use crmd_core::{
-    request::{Request, Response},
+    v2::{Request, Response},
     view::MemberView,
 };
 use diagnosis::status::{Problem, numbered, problem};
@@ -131,8 +131,8 @@ fn alone(report: &Report, document: &Element) -> Vec<Problem> {
 
 /// Nodes that were never fenced: a device that answers may still have the wrong cable.
 fn never_seen(source: &mut Source, report: &Report) -> Result<Option<Problem>, Failure> {
-    let request = Request::FenceHistory { target: None };
-    let answer = source.live()?.call(&request, None).map_err(of_daemon)?;
+    let request = Request::fence_history(None);
+    let answer = source.live()?.request(&request, None).map_err(of_daemon)?;
     let records = match answer {
         Response::FenceHistory(records) => records,
         _ => Vec::new(),

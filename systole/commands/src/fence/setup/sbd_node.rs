@@ -143,7 +143,7 @@ impl SbdNode {
     ) -> Result<(), Failure> {
         let began = Instant::now();
         loop {
-            let live = source.live()?.state().map_err(of_daemon)?;
+            let live = source.live()?.view().map_err(of_daemon)?;
             let is_barred = live.barred_devices(&live.node).any(|id| id == device);
             if !is_barred || began.elapsed() > self.limit {
                 return Ok(());

@@ -8,7 +8,7 @@ use client::{
     fencing::Fencing,
     source::{Source, of_daemon},
 };
-use crmd_core::view::NodeView;
+use crmd_core::v2::NodeView;
 use proto::fencing::{CheckRequest, KeepRequest};
 use std::{
     thread::sleep,
@@ -116,7 +116,7 @@ impl Correction<'_> {
 pub(super) fn wait_for_quorum(source: &mut Source) -> Result<Option<NodeView>, Failure> {
     let (begun, mut limit) = (Instant::now(), AFTER_ELECTION);
     while begun.elapsed() < limit {
-        let live = source.live()?.state().map_err(of_daemon)?;
+        let live = source.live()?.view().map_err(of_daemon)?;
         if live.quorate {
             return Ok(Some(live));
         }

@@ -136,9 +136,9 @@ fn what_waits_for_a_start_is_part_of_its_problem() {
     let text = behind(&primitive("db", "Dummy"));
     let text = text.replace(r#"<lrm id="1"><lrm_resources>"#, &starting);
     let asked = Asked {
-        waits: crate::waiting::Waits::of(
-            r#"[{"awaited":{"kind":"operation","operation":"start","resource":"db","node":"alpha"},"resources":["proxy","address"]}]"#,
-        ),
+        waits: crate::waiting::Waits::of(&serde_json::from_str::<Vec<_>>(
+r#"[{"awaited":{"kind":"operation","operation":"start","resource":"db","node":"alpha"},"resources":["proxy","address"]}]"#,
+).unwrap()),
         ..Asked::default()
     };
     let answer = Answer::at(&Element::parse(&text).unwrap(), asked, 0).0;

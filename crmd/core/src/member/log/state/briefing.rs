@@ -38,7 +38,7 @@ impl Replicated {
             .map(|own| (node.clone(), own.clone()));
         let members: BTreeMap<_, _> = others.chain(own).collect();
         let mut cib = excerpt(&self.cib, |name| members.contains_key(name), resources);
-        disclosure.apply_to_briefing(node, &mut cib);
+        disclosure.apply_to_briefing(node, self.level, &mut cib);
         let intents = self
             .intents
             .iter()

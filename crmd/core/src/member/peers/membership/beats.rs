@@ -84,7 +84,7 @@ impl Membership {
         };
         out.push(Command::Send {
             to: to.clone(),
-            message: Message::Beat(beat),
+            message: Message::Heartbeat(beat),
         });
     }
 

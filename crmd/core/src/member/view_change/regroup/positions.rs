@@ -58,7 +58,7 @@ impl Positions {
                     .insert(from.clone(), ((**position).clone(), roster.ms()));
                 position.term
             }
-            Message::Beat(beat) => beat.term,
+            Message::Heartbeat(beat) => beat.term,
             Message::Ask { term, .. } | Message::Order { term, .. } => *term,
             _ => 0,
         };
