@@ -20,7 +20,7 @@ pub mod settings;
 mod tracker;
 mod watched;
 
-pub use fitting::fitting_check;
+pub use fitting::suggest_check_for_server;
 
 use crate::{
     call::{Call, Failure},
@@ -66,10 +66,10 @@ const LAST_MOMENTS: Duration = Duration::from_secs(2);
 const PASSING: &str = "passing";
 const FAILING: &str = "failing";
 
-/// The extensions of the other files in which a check remembers something.
+/// The file name extensions of the extra files in which a check keeps data between operations, next to its main state file.
 const TIMES: &str = "times";
-const DOUBT: &str = "doubt";
-const CALM: &str = "calm";
+const INCONCLUSIVE_UDP_FILE_EXTENSION: &str = "doubt";
+const LAST_PASS_FILE_EXTENSION: &str = "calm";
 
 /// What a check with a server remembers, in milliseconds since the boot.
 #[derive(Default, Serialize, Deserialize)]
@@ -111,12 +111,16 @@ fn stop(call: &Call, has_failed: bool) -> Result<(), Failure> {
         watched::stop(call);
         tracker::stop(call, attribute);
     }
-    for extension in [TIMES, DOUBT, CALM] {
-        // Not every check has each of them.
+    for extension in [
+        TIMES,
+        INCONCLUSIVE_UDP_FILE_EXTENSION,
+        LAST_PASS_FILE_EXTENSION,
+    ] {
+        // A check creates only the files that it needs, so a missing file is no error.
         let _ = fs::remove_file(file(call).with_extension(extension));
     }
     if has_failed && let Ok(settings) = Settings::of(|name| call.parameter(name)) {
-        hasten_stop(call, &settings);
+        shorten_stop_of_hung_server(call, &settings);
     }
     match fs::remove_file(file(call)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -126,8 +130,9 @@ fn stop(call: &Call, has_failed: bool) -> Result<(), Failure> {
     }
 }
 
-/// Keeps the stop of a server that hangs from taking its whole timeout.
-fn hasten_stop(call: &Call, settings: &Settings) {
+/// Keeps the coming stop of a server that has failed its check from using up the whole stop timeout. A stateless server is ended right
+/// away. With the parameter `kill_after`, a marker file tells the stop of the systemd unit to kill the server if it hangs.
+fn shorten_stop_of_hung_server(call: &Call, settings: &Settings) {
     let stateless = call
         .parameter(settings::PROGRAM)
         .zip(settings.probe.address());
@@ -137,13 +142,13 @@ fn hasten_stop(call: &Call, settings: &Settings) {
     if let Some((program, address)) = stateless {
         listeners::end(program, address.port(), LAST_MOMENTS);
     }
-    if let Some((time, note)) = settings.kill_after.zip(hang_note(call)) {
-        // Without the note, the server has its whole timeout.
+    if let Some((time, note)) = settings.kill_after.zip(server_hang_marker_path(call)) {
+        // A failed write is harmless: without the marker file, the server's stop just waits for its full timeout.
         let _ = fs::write(note, format!("{}\n", time.as_millis()));
     }
 }
 
-fn hang_note(call: &Call) -> Option<PathBuf> {
+fn server_hang_marker_path(call: &Call) -> Option<PathBuf> {
     Some(ocf_runner::hang_note(&call.scratch_dir, call.meta(SERVER)?))
 }
 
@@ -195,8 +200,9 @@ impl<'c> Check<'c> {
                 None => tracker::start(self, attribute),
             };
         }
-        // The stop for which a note was left may not have come, and a later one is that of a healthy server.
-        let _ = hang_note(self.call).map(fs::remove_file);
+        // Delete a leftover marker file that tells the server's next stop to kill it early. The stop for which it was written may never
+        // have run, and a later stop of the healthy server must get its full timeout.
+        let _ = server_hang_marker_path(self.call).map(fs::remove_file);
         let until = Instant::now() + self.settings.grace;
         let why = loop {
             match self.passes_in_a_row(START_PAUSE) {
@@ -235,7 +241,7 @@ impl<'c> Check<'c> {
             // A clean-up ends with a probe: somebody wants every node to be tried again.
             self.forget_failures();
         }
-        if !was_failing && self.call.is_recurring() && self.is_calm() {
+        if !was_failing && self.call.is_recurring() && self.can_skip_attempt() {
             return Ok(());
         }
         let why = match was_failing {
@@ -306,9 +312,9 @@ impl<'c> Check<'c> {
         let probe = &self.settings.probe;
         let result = match self.missing_address() {
             Some(ip) => Err(format!("{ip} is not an address of this node")),
-            None => match probe.datagram() {
+            None => match probe.udp_datagram_and_target() {
                 Some((datagram, address)) => {
-                    let file = file(self.call).with_extension(DOUBT);
+                    let file = file(self.call).with_extension(INCONCLUSIVE_UDP_FILE_EXTENSION);
                     queue::attempt(datagram, address, self.settings.timeout, &file)
                 }
                 None => self.runtime.block_on(self.trier.attempt()),
@@ -451,14 +457,15 @@ impl<'c> Check<'c> {
         nodes.map(str::to_owned).collect()
     }
 
-    /// The checked port with the time between its attempts, if it may be left in peace between them.
-    fn calm_port(&self) -> Option<(calm::Port, Duration)> {
-        let (protocol, address) = self.settings.probe.bare_port()?;
+    /// Returns the checked port and the parameter `calm_interval`, if monitors may skip their test connection while the kernel shows that
+    /// the server is healthy. The interval is the longest time between two real tests. Returns `None` if every monitor must test.
+    fn skippable_port_check(&self) -> Option<(calm::Port, Duration)> {
+        let (protocol, address) = self.settings.probe.target_if_port_only_probe()?;
         let interval = self
             .settings
             .calm_interval
             .filter(|_| !self.settings.is_reversed)?;
-        let file = file(self.call).with_extension(CALM);
+        let file = file(self.call).with_extension(LAST_PASS_FILE_EXTENSION);
         Some((
             calm::Port {
                 protocol,
@@ -469,15 +476,15 @@ impl<'c> Check<'c> {
         ))
     }
 
-    fn is_calm(&self) -> bool {
+    fn can_skip_attempt(&self) -> bool {
         self.missing_address().is_none()
             && self
-                .calm_port()
-                .is_some_and(|(port, interval)| port.is_calm(interval))
+                .skippable_port_check()
+                .is_some_and(|(port, interval)| port.can_skip_attempt(interval))
     }
 
     fn note_pass(&self) {
-        if let Some((port, _)) = self.calm_port() {
+        if let Some((port, _)) = self.skippable_port_check() {
             port.note_pass();
         }
         let (passed_ms, waits_ms) = (now_ms(), None);

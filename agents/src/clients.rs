@@ -14,9 +14,9 @@ use crate::{
     call::Call,
     programs::{self, in_seconds},
 };
-use connections::{Connection, List, Snapshot, Socket, Store, UdpAnswers};
+use connections::{Connection, List, Snapshot, Socket, Store, UdpReplySourceRules};
 use crmd_core::entry::Ports;
-use farewell::Farewell;
+use farewell::RemovedAddressResponder;
 use segment::Segment;
 use std::{
     collections::BTreeSet,
@@ -32,8 +32,9 @@ use wire::{Sender, Tap};
 
 /// The parameter with which the former node refuses new connections until the address is up elsewhere.
 const REFUSES: &str = "refuse_during_move";
-/// The cluster's hint for a stop: the address with which this resource is expected to start again on this node.
-const RETURNING: &str = "returning_address";
+/// The name of a meta attribute that the cluster passes to a stop if it expects to start the resource again on this node. Its value is the
+/// IP address that the resource will then have.
+const RETURNING_ADDRESS_META_ATTRIBUTE: &str = "returning_address";
 /// Clients of NFS wait for a server that is silent, and a reset could have them refused.
 const NFS_PORT: u16 = 2049;
 /// The pauses before the rounds of tickles. Linux answers one in 500 ms, and the first may come before the announcement.
@@ -61,9 +62,11 @@ pub(crate) fn run(words: &[&str], call: &Call) -> Result<(), String> {
     let done = match (*verb, rest) {
         ("arrive", [interface]) => on(interface).arrive(),
         ("leave", [interface, prefix, note]) => on(interface).leave(prefix, note),
-        ("see-off", [interface, note]) => Farewell::run(&on(interface), Path::new(note)),
-        ("correct-udp", []) => UdpAnswers::of(address).correct(),
-        ("leave-udp", []) => UdpAnswers::of(address).leave_alone(),
+        ("see-off", [interface, note]) => {
+            RemovedAddressResponder::run(&on(interface), Path::new(note))
+        }
+        ("correct-udp", []) => UdpReplySourceRules::of(address).install(),
+        ("leave-udp", []) => UdpReplySourceRules::of(address).uninstall(),
         _ => return Err(format!("there is no verb '{verb}' with these arguments")),
     };
     done.map_err(|error| error.to_string())
@@ -78,15 +81,19 @@ impl Place<'_> {
         if all.is_empty() {
             return Ok(());
         }
-        // In IPv6, a client on this very node would send its answer to the former node.
+        // Clients that run on this node have their sockets destroyed directly. Over IPv6, a tickle ACK would not reset their connections,
+        // because they would send the reply to the node that had the address before.
         let listed = BTreeSet::from_iter(all.iter().copied());
-        let ended = self.snapshot().and_then(|it| it.end_stale_clients(&listed));
+        let ended = self
+            .snapshot()
+            .and_then(|it| it.destroy_stale_local_client_sockets(&listed));
         self.tickle(&all, || crate::interfaces::has(self.address))
             .and(ended)
     }
 
-    /// Resets the connections, unless the address is expected back, and removes the address. The connections that remain are left to
-    /// a [`Farewell`], which goes on in the background for as long as the file `note` exists.
+    /// Removes the IP address from the interface. Its TCP connections are reset first, unless the address is expected to return to this
+    /// node. A background process ([`RemovedAddressResponder`]) then handles the remaining connections, at most until the file `note` is
+    /// deleted.
     fn leave(&self, prefix: &str, note: &str) -> io::Result<()> {
         let (tap, returns) = (Tap::open(self.address, self.interface), self.returns());
         let ended = match returns {
@@ -103,7 +110,8 @@ impl Place<'_> {
         let late = BTreeSet::from_iter(snapshot.all().into_iter().map(|it| it.1));
         let ended = match returns {
             true => {
-                // From now on, a list means that another node has the address.
+                // Discard the stored connection lists for this address. Only the node that has an address sends such lists, so any list
+                // that arrives later proves that another node has taken the address.
                 drop(self.store().take(self.address));
                 ended
             }
@@ -154,7 +162,10 @@ impl Place<'_> {
     }
 
     fn returns(&self) -> bool {
-        self.call.meta(RETURNING).and_then(|it| it.parse().ok()) == Some(self.address)
+        self.call
+            .meta(RETURNING_ADDRESS_META_ATTRIBUTE)
+            .and_then(|it| it.parse().ok())
+            == Some(self.address)
     }
 
     fn snapshot(&self) -> io::Result<Snapshot> {

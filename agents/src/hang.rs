@@ -37,8 +37,8 @@ impl Activity {
         Some(Self::parse(pid, &String::from_utf8_lossy(&status)))
     }
 
-    /// The same for every thread of these processes.
-    pub(crate) fn of_threads(processes: &[Process]) -> Vec<Self> {
+    /// Returns the current scheduling state and the number of context switches of every thread of these processes.
+    pub(crate) fn read_for_all_threads(processes: &[Process]) -> Vec<Self> {
         let folders = processes.iter().map(|it| format!("/proc/{}/task", it.id()));
         let threads = folders.flat_map(|folder| sockets::numbered(&folder));
         threads.filter_map(Self::of).collect()
@@ -66,8 +66,8 @@ impl Activity {
     }
 }
 
-/// Whether a process is suspended, by a signal or by a debugger.
-pub(crate) fn is_suspended(pid: i32) -> bool {
+/// Returns whether a process is suspended, either by a signal such as SIGSTOP or by a debugger.
+pub(crate) fn is_process_suspended(pid: i32) -> bool {
     let status = fs::read(format!("/proc/{pid}/status")).unwrap_or_default();
     let status = String::from_utf8_lossy(&status);
     let state = status.lines().find_map(|it| it.strip_prefix("State:\t"));

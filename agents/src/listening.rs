@@ -73,7 +73,7 @@ fn is_heard(address: IpAddr, bound: &[IpAddr]) -> bool {
     bound.iter().any(|it| *it == address || covers_all(it))
 }
 
-/// The addresses at which something listens on a TCP port.
+/// Returns the local IP addresses on which some socket listens on this TCP port, or `None` if `/proc/net/tcp` cannot be read.
 pub(crate) fn bound(port: u16) -> Option<Vec<IpAddr>> {
     let all = Protocol::Tcp.listeners()?.into_iter().map(|it| it.local);
     let own = all.filter(|it| it.port() == port);

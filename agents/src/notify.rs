@@ -40,8 +40,9 @@ pub const PRIORITY: &str = "priority";
 pub const TRACKERS: &str = "trackers";
 /// The parameter with the longest time for which the scripts of one state hold up those of the next, and the least time as a backup.
 pub const SCRIPT_WAIT: &str = "script_wait";
-/// The parameter with the node attribute that is 1 while this node would run its scripts for MASTER without a wait.
-pub const READY_ATTRIBUTE: &str = "ready_attribute";
+/// The name of the parameter that names a node attribute. The agent sets that attribute to 1 while this node could take over the service
+/// and run its keepalived-style MASTER scripts at once, without first waiting for `script_wait`.
+pub const READY_FOR_MASTER_ATTRIBUTE: &str = "ready_attribute";
 /// The parameters with the scripts. They have the names of keepalived's keywords.
 pub const SCRIPTS: [&str; 5] = [
     "notify_master",
@@ -167,11 +168,13 @@ fn stop(call: &Call) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Tells the cluster whether this node is ready to be the master.
+/// Sets the node attribute that says that this node is ready to become the master, or deletes it if `is_ready` is false. Does nothing if
+/// the parameter `ready_attribute` is not set.
 fn publish(call: &Call, is_ready: bool) -> Result<(), String> {
-    call.parameter(READY_ATTRIBUTE).map_or(Ok(()), |name| {
-        Cluster::connect(call)?.set(name, is_ready.then_some("1"))
-    })
+    call.parameter(READY_FOR_MASTER_ATTRIBUTE)
+        .map_or(Ok(()), |name| {
+            Cluster::connect(call)?.set(name, is_ready.then_some("1"))
+        })
 }
 
 impl<'c> Notify<'c> {
@@ -236,7 +239,7 @@ impl<'c> Notify<'c> {
                             Sight::of(it, self.service, &me, &self.trackers, time::now_s())
                         });
                         if let Some((document, name)) =
-                            document.zip(self.call.parameter(READY_ATTRIBUTE))
+                            document.zip(self.call.parameter(READY_FOR_MASTER_ATTRIBUTE))
                         {
                             readiness.see(
                                 sight,
@@ -245,7 +248,7 @@ impl<'c> Notify<'c> {
                             );
                         }
                         if let Some(is_ready) = readiness.change(self.script_wait, Instant::now()) {
-                            // If this fails, the next round tries again.
+                            // An error is ignored: the node attribute then still has its old value, so the next pass of this loop tries again.
                             let _ = publish(self.call, is_ready);
                         }
                         self.step(sight, &mut running);

@@ -19,8 +19,9 @@ use tokio::{
     time::timeout,
 };
 
-/// A connection within this node is there at once, or never.
-const LOOPBACK_LIMIT: Duration = Duration::from_millis(20);
+/// The timeout for a TCP connection from the loopback address to a server on this node. It is short, because such a connection succeeds
+/// either at once or not at all.
+const LOOPBACK_CONNECT_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// A way to try a service.
 #[derive(Clone, Debug)]
@@ -36,34 +37,36 @@ enum Kind {
     Tcp(String),
     /// The server also reacts to the connection. The kernel alone accepts one for a server that hangs.
     Reaction(SocketAddr),
-    /// The server answers this datagram, with whatever it likes.
-    Datagram(Datagram, SocketAddr),
+    /// Sends this UDP datagram to the address. Any reply counts as a success, whatever it contains.
+    Datagram(TestDatagram, SocketAddr),
     /// A shell command exits with 0.
     Command(Script),
     /// A network interface of this node is up, and has a carrier.
     Interface(String),
 }
 
-/// What is sent to a UDP port.
+/// The kind of datagram that is sent to test a UDP server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Datagram {
-    /// It means nothing in any protocol, but takes up space in the server's queue.
+pub(crate) enum TestDatagram {
+    /// A datagram without a payload. It is not a request in any protocol, but it takes up space in the server's receive queue, so the check
+    /// can see whether the server reads it.
     Empty,
-    /// A question that a name server answers or refuses by itself, without asking another.
+    /// A DNS query that a name server answers or refuses by itself, without asking another name server.
     DnsQuery,
 }
 
-impl Datagram {
-    /// Whether a healthy server always answers it.
+impl TestDatagram {
+    /// Returns whether a healthy server is expected to reply to this kind of datagram.
     pub(crate) fn is_answered(self) -> bool {
         self == Self::DnsQuery
     }
 
-    /// Returns the socket for the answer. It is not connected, because a server may answer from another address or port.
+    /// Sends this datagram from a new UDP socket, and returns that socket so that the caller can wait for the reply. The socket is not
+    /// connected, because a server may reply from another address or port.
     pub(crate) fn send(self, to: SocketAddr) -> io::Result<UdpSocket> {
         let bytes: &[u8] = match self {
             Self::Empty => b"",
-            // The TXT record of version.bind in the class CHAOS, without recursion (RFC 1035, 4.1; RFC 4892, 2.2).
+            // A DNS query for the TXT record of version.bind in the class CHAOS, with recursion turned off (RFC 1035, 4.1; RFC 4892, 2.2).
             Self::DnsQuery => b"sy\0\0\0\x01\0\0\0\0\0\0\x07version\x04bind\0\0\x10\0\x03",
         };
         let socket = match to {
@@ -73,9 +76,15 @@ impl Datagram {
         socket.send_to(bytes, to).map(|_| socket)
     }
 
-    /// Asks a name server for the address of localhost. BIND answers the first question only three times a second, but a server
-    /// without that name may log this one or pass it on. So a check sends it only if the first has had no answer.
-    pub(crate) fn send_second(self, socket: &UdpSocket, to: SocketAddr) -> io::Result<()> {
+    /// Sends a second DNS query, for the address of `localhost`. Does nothing if the test datagram is not a DNS query.
+    ///
+    /// The second query is needed because BIND answers the first one, for `version.bind`, only three times a second. A server that does not
+    /// know `localhost` may log or forward the second query, so a health check sends it only if the first has had no reply.
+    pub(crate) fn send_fallback_dns_query(
+        self,
+        socket: &UdpSocket,
+        to: SocketAddr,
+    ) -> io::Result<()> {
         let query = b"sz\0\0\0\x01\0\0\0\0\0\0\x09localhost\0\0\x01\0\x01";
         match self {
             Self::Empty => Ok(()),
@@ -85,7 +94,7 @@ impl Datagram {
 
     async fn exchange(self, to: SocketAddr) -> io::Result<()> {
         let socket = self.send(to)?;
-        self.send_second(&socket, to)?;
+        self.send_fallback_dns_query(&socket, to)?;
         socket.set_nonblocking(true)?;
         let socket = tokio::net::UdpSocket::from_std(socket)?;
         socket.recv_from(&mut [0; 1]).await.map(drop)
@@ -134,22 +143,23 @@ impl Probe {
         Self(Kind::Reaction(address))
     }
 
-    pub(crate) fn of_datagram(datagram: Datagram, address: SocketAddr) -> Self {
+    pub(crate) fn new_udp_probe(datagram: TestDatagram, address: SocketAddr) -> Self {
         Self(Kind::Datagram(datagram, address))
     }
 
-    pub(crate) fn datagram(&self) -> Option<(Datagram, SocketAddr)> {
+    pub(crate) fn udp_datagram_and_target(&self) -> Option<(TestDatagram, SocketAddr)> {
         match self.0 {
             Kind::Datagram(datagram, address) => Some((datagram, address)),
             _ => None,
         }
     }
 
-    /// Returns the port that it tries without speaking the server's protocol, if it does that.
-    pub(crate) fn bare_port(&self) -> Option<(Protocol, SocketAddr)> {
+    /// Returns the protocol and the address if this probe only tests a port, with a TCP connection or an empty UDP datagram. Returns `None`
+    /// for all other probes, such as HTTP requests, DNS queries and commands.
+    pub(crate) fn target_if_port_only_probe(&self) -> Option<(Protocol, SocketAddr)> {
         match self.0 {
             Kind::Reaction(address) => Some((Protocol::Tcp, address)),
-            Kind::Datagram(Datagram::Empty, address) => Some((Protocol::Udp, address)),
+            Kind::Datagram(TestDatagram::Empty, address) => Some((Protocol::Udp, address)),
             _ => None,
         }
     }
@@ -220,8 +230,8 @@ impl fmt::Display for Probe {
             }
             Kind::Tcp(address) => write!(f, "tcp://{address}"),
             Kind::Reaction(address) => write!(f, "tcp://{address}"),
-            Kind::Datagram(Datagram::Empty, address) => write!(f, "udp://{address}"),
-            Kind::Datagram(Datagram::DnsQuery, address) => write!(f, "dns://{address}"),
+            Kind::Datagram(TestDatagram::Empty, address) => write!(f, "udp://{address}"),
+            Kind::Datagram(TestDatagram::DnsQuery, address) => write!(f, "dns://{address}"),
             Kind::Command(script) => write!(f, "'{}'", script.line),
             Kind::Interface(name) => write!(f, "the interface {name}"),
         }
@@ -276,9 +286,10 @@ impl Trier {
 
 /// Connects, says that nothing will be sent, and waits until the server greets or hangs up.
 async fn provoke(address: SocketAddr) -> io::Result<()> {
-    let mut stream = match timeout(LOOPBACK_LIMIT, connect_from_loopback(address)).await {
+    let mut stream = match timeout(LOOPBACK_CONNECT_TIMEOUT, connect_from_loopback(address)).await {
         Ok(Ok(stream)) => stream,
-        // The server is on another node, or a firewall or a container's network is in the way.
+        // The connection from the loopback address has failed: the server is on another node, or a firewall or a container's network blocks
+        // that source. Connect from the default source address instead.
         _ => TcpStream::connect(address).await?,
     };
     // An error is a reaction too: some servers reset a connection in place of closing it.
@@ -288,10 +299,11 @@ async fn provoke(address: SocketAddr) -> io::Result<()> {
     Ok(())
 }
 
-/// Servers such as MariaDB block an address from which too many connections say nothing, but never loopback. The other addresses of
-/// this node are also those of its real clients.
+/// Connects to a server on this node, with the loopback address as the source. Servers such as MariaDB block a source address after too
+/// many connections that send nothing, but they never block loopback. A block of any other address of this node would also lock out real
+/// clients that use that address.
 async fn connect_from_loopback(address: SocketAddr) -> io::Result<TcpStream> {
-    // This fails unless the address is one of this node.
+    // Return an error early if the server is not on this node: a socket can only be bound to a local address.
     UdpSocket::bind((address.ip(), 0))?;
     let (socket, loopback) = match address {
         SocketAddr::V4(_) => (TcpSocket::new_v4()?, IpAddr::from(Ipv4Addr::LOCALHOST)),

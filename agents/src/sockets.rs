@@ -1,4 +1,5 @@
-//! Reads the kernel's tables of sockets, and finds the processes that have a socket open.
+//! Reads the kernel's socket tables (`/proc/net/tcp`, `/proc/net/udp` and their IPv6 versions), and finds the processes that have a given
+//! socket open.
 
 use process::remains::Process;
 use std::{
@@ -8,12 +9,12 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
-/// The states of a socket in those tables.
-const LISTEN: u8 = 0x0A;
-const UNCONNECTED: u8 = 0x07;
-const CLOSE_WAIT: u8 = 0x08;
-/// A busy host has more connections than a monitor has time to read.
-const MOST_CONNECTIONS: usize = 20_000;
+/// Values of the state column in `/proc/net/tcp` and `/proc/net/udp`. An unconnected UDP socket has the kernel's state `TCP_CLOSE` (7).
+const STATE_TCP_LISTEN: u8 = 0x0A;
+const STATE_UDP_UNCONNECTED: u8 = 0x07;
+const STATE_TCP_CLOSE_WAIT: u8 = 0x08;
+/// The maximum number of rows that are read from one socket table in `/proc/net`. A busy host has more connections than a monitor has time to read.
+const MAX_SOCKET_TABLE_ROWS: usize = 20_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Protocol {
@@ -21,29 +22,32 @@ pub(crate) enum Protocol {
     Udp,
 }
 
-/// A line of such a table.
+/// One socket, as described by a row of `/proc/net/tcp`, `/proc/net/udp` or their IPv6 versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Socket {
     pub(crate) local: SocketAddr,
     pub(crate) peer: SocketAddr,
     state: u8,
-    /// What its process has yet to take: bytes, or for a TCP listener, connections.
+    /// The size of the receive queue: the bytes that the owning process has not read yet. For a listening TCP socket, it is the number of
+    /// connections that have not been accepted yet.
     pub(crate) queue: u64,
     pub(crate) inode: u64,
 }
 
 impl Socket {
-    /// Whether it waits for new clients.
+    /// Returns whether this socket waits for new clients: it is a listening TCP socket or an unconnected UDP socket.
     pub(crate) fn listens(&self) -> bool {
-        [LISTEN, UNCONNECTED].contains(&self.state) && self.peer.port() == 0
+        [STATE_TCP_LISTEN, STATE_UDP_UNCONNECTED].contains(&self.state) && self.peer.port() == 0
     }
 
-    /// Whether a client waits for its process, or has given up waiting.
+    /// Returns whether the owning process has left work undone on this socket: the receive queue is not empty, or the client has closed the
+    /// connection and the process has not closed its own end.
     pub(crate) fn is_behind(&self) -> bool {
-        self.queue > 0 || self.state == CLOSE_WAIT
+        self.queue > 0 || self.state == STATE_TCP_CLOSE_WAIT
     }
 
-    /// Whether it may get what is sent to this address. A socket for all IPv6 addresses usually gets IPv4 too.
+    /// Returns whether this socket can receive packets that are sent to `address`. A socket that is bound to `::` is assumed to receive
+    /// IPv4 too, as it usually does.
     pub(crate) fn serves(&self, address: SocketAddr) -> bool {
         let own = self.local.ip().to_canonical();
         let has_all = own.is_unspecified() && (own.is_ipv6() || address.is_ipv4());
@@ -66,20 +70,22 @@ impl Socket {
 }
 
 impl Protocol {
-    /// The sockets that wait for clients; `None` if the kernel does not tell.
+    /// Returns all sockets of this protocol that wait for new clients, or `None` if the IPv4 table in `/proc/net` cannot be read.
     pub(crate) fn listeners(self) -> Option<Vec<Socket>> {
         let [v4, v6] = self.tables();
-        // The kernel lists TCP's listeners before its connections.
+        // The kernel lists all listening TCP sockets before the connections, so reading can stop at the first connection. The UDP table has
+        // no such order, and must be read to its end.
         let is_in_reach = |it: &Socket| self == Self::Udp || it.listens();
         let tables = [v4?].into_iter().chain(v6);
         let all = tables.flat_map(|table| table.take_while(is_in_reach));
         Some(all.filter(Socket::listens).collect())
     }
 
-    /// The listeners and the connections at an address.
-    pub(crate) fn sockets_at(self, address: SocketAddr) -> Vec<Socket> {
+    /// Returns the listening and the connected sockets of this protocol whose local end matches `address`. On a very busy host the result
+    /// may be incomplete, because only the first `MAX_SOCKET_TABLE_ROWS` rows of each table are read.
+    pub(crate) fn sockets_with_local_address(self, address: SocketAddr) -> Vec<Socket> {
         let tables = self.tables().into_iter().flatten();
-        let all = tables.flat_map(|table| table.take(MOST_CONNECTIONS));
+        let all = tables.flat_map(|table| table.take(MAX_SOCKET_TABLE_ROWS));
         all.filter(|it| it.serves(address)).collect()
     }
 
@@ -96,7 +102,7 @@ impl Protocol {
     }
 }
 
-/// The inodes of the sockets that a process has open.
+/// Returns the inodes of the sockets that the process `pid` has open.
 pub(crate) fn opened_by(pid: i32) -> impl Iterator<Item = u64> {
     let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter();
     files.flatten().filter_map(|file| {
@@ -106,20 +112,21 @@ pub(crate) fn opened_by(pid: i32) -> impl Iterator<Item = u64> {
     })
 }
 
-/// The processes that have one of these sockets open. That leaves out systemd, which only keeps sockets for others.
+/// Returns the processes that have a socket with one of these inodes open. PID 1 is left out, because systemd holds sockets only on behalf
+/// of socket-activated services.
 pub(crate) fn owners(inodes: &BTreeSet<u64>) -> Vec<Process> {
     let owns = |pid: &i32| *pid != 1 && opened_by(*pid).any(|it| inodes.contains(&it));
     let pids = numbered("/proc").filter(owns);
     pids.filter_map(Process::with_id).collect()
 }
 
-/// The name of a process; empty if it has ended.
+/// Returns the name of a process from `/proc/PID/comm`, or an empty string if the process has exited.
 pub(crate) fn name_of(process: Process) -> String {
     let name = fs::read_to_string(format!("/proc/{}/comm", process.id()));
     name.unwrap_or_default().trim_end().to_owned()
 }
 
-/// The ids of the processes or threads in a folder of `/proc`.
+/// Returns the numeric entries of a directory: the process ids in `/proc`, or the thread ids in `/proc/PID/task`.
 pub(crate) fn numbered(folder: &str) -> impl Iterator<Item = i32> + use<> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())

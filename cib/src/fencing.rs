@@ -187,10 +187,11 @@ impl Mode {
     }
 }
 
-/// Why a node is fenced or switched on.
+/// The reason why a node is fenced or switched on.
 ///
-/// An order has its purpose in a field. The id of the intent has it too, because release 0.6.0 reads it there, and because the log and
-/// the calls between fencing daemons have no such field.
+/// A fencing order carries its purpose in a field. The purpose is also encoded in the id of the fencing intent (the log entry that
+/// announces the fencing), as a prefix or a suffix. That is needed because release 0.6.0 reads it from the id, and because neither the
+/// replicated log nor the calls between fencing daemons have a field for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -205,7 +206,7 @@ pub enum Purpose {
     EndOfReboot,
     /// stonithd switches on what an earlier run of it has left off.
     LeftOff,
-    /// The sender does not say, or names a purpose that only a later version knows.
+    /// The sender of the fencing order gave no purpose, or gave one that only a later version of Systole knows.
     #[serde(other)]
     Unknown,
 }

@@ -1,30 +1,34 @@
-//! Keeps the cluster options that [outlast their deletion](Lasts) in the configuration, so that every tool shows the value in force.
+//! Protects a few cluster options, such as `last-man-standing`, from being reset by accident. If a change of the configuration drops such
+//! an option or makes it invalid, its previous value is put back into the configuration. [`OptionPersistence`] has the exact rules.
 //!
-//! The coordinator applies [`keep`] to every change. So if such an option is missing or invalid, its default is in force, as for any
-//! other option. The tools call the same function to say what will be kept.
+//! The coordinator calls [`keep`] on every change, so the configuration always shows the value that is in force. Code that reads such an
+//! option needs no special case: a missing or invalid value means the default, as for any other option. The command-line tools call
+//! [`keep`] too, to tell the user which values will be put back.
 
 use crate::{
     Element, Version,
     edit::{self, Action, Operation},
-    options::{BOOTSTRAP, CLUSTER, Kind, Lasts, Setting},
+    options::{BOOTSTRAP, CLUSTER, Kind, OptionPersistence, Setting},
     value,
 };
 use std::fmt;
 
-/// How much of a change its author can be taken to mean.
+/// How a change of the configuration was made. This decides whether a missing or changed option is taken as intended, or as an accident
+/// that [`keep`] undoes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Manner {
-    /// Single settings are changed or deleted.
+    /// Individual settings are changed or deleted, so a deletion is taken as intended.
     Direct,
-    /// An edited copy of the present version replaces the configuration. Its values are meant, but it may be incomplete.
+    /// An edited copy of the current configuration replaces it. The values in the copy are taken as intended, but a missing option may have
+    /// been dropped by accident.
     Edited,
-    /// A configuration from another time or another cluster replaces the present one.
+    /// An old configuration, or one from another cluster, replaces the current one. Even the values in it may be unintended.
     Replaced,
 }
 
 impl Manner {
-    /// Returns the manner in which an operation changes a document.
+    /// Classifies an edit of the CIB `document`: as a change of individual settings, an edited copy, or a replacement by another configuration.
     #[must_use]
     pub fn of(operation: &Operation, document: &Element) -> Self {
         let number = |cib: &Element| {
@@ -39,28 +43,29 @@ impl Manner {
                 Self::Edited
             }
             (Action::Replace | Action::Erase, _) => Self::Replaced,
-            // pcs and crmsh send a patch for a single setting, and also for a whole configuration that they have loaded.
-            (Action::Patch, Some(patch)) if changes_in(patch) > 1 => Self::Edited,
+            // pcs and crmsh send a patch both to change one setting and to load a whole configuration. Only the number of changes in the
+            // patch tells the two cases apart.
+            (Action::Patch, Some(patch)) if count_patch_changes(patch) > 1 => Self::Edited,
             _ => Self::Direct,
         }
     }
 }
 
-/// Counts the changes of a patch, without those of the document's version.
-fn changes_in(patch: &Element) -> usize {
+/// Counts the `<change>` elements of a CIB patch. Changes of the root element `<cib>` do not count, because they only update the version.
+fn count_patch_changes(patch: &Element) -> usize {
     let changes = patch.children_named("change");
     changes.filter(|it| it.attr("path") != Some("/cib")).count()
 }
 
-/// An option that a change has not been able to end.
+/// A cluster option whose previous value was put back, after a change of the configuration had deleted or overwritten it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Kept {
-    /// The option.
+    /// The cluster option whose value was put back.
     pub option: &'static Setting,
-    /// The value that stays in force.
+    /// The option's previous value, which stays in force.
     pub value: &'static str,
-    /// What the change has tried to set, if that is not a valid value.
+    /// The invalid value that the change tried to set. `None` if the change deleted the option or set a valid value.
     pub invalid: Option<String>,
 }
 
@@ -76,12 +81,13 @@ impl fmt::Display for Kept {
     }
 }
 
-/// Returns the options that outlast their deletion.
+/// Returns the cluster options that [`keep`] protects from being reset by accident, such as `last-man-standing`.
 pub fn options() -> impl Iterator<Item = &'static Setting> {
     CLUSTER.iter().filter(|option| option.lasts().is_some())
 }
 
-/// Returns the valid value that a `<configuration>` gives one of the [`options`], in its usual spelling.
+/// Returns the value of a protected cluster option (see [`options`]) in a `<configuration>` element. The value is normalised, so `yes`
+/// becomes `true`. Returns `None` if the option is missing or invalid.
 #[must_use]
 pub fn value(configuration: &Element, option: &Setting) -> Option<&'static str> {
     let text = pair(configuration, option)?.attr("value")?;
@@ -91,20 +97,21 @@ pub fn value(configuration: &Element, option: &Setting) -> Option<&'static str> 
     }
 }
 
-/// Returns the [`value()`], unless it is the default.
+/// Returns the normalised value of a protected cluster option (see [`options`]), or `None` if the option is missing, invalid or set to its default.
 #[must_use]
-pub fn unusual(configuration: &Element, option: &Setting) -> Option<&'static str> {
+pub fn non_default_value(configuration: &Element, option: &Setting) -> Option<&'static str> {
     value(configuration, option).filter(|value| *value != option.default)
 }
 
-/// Writes back into the `new` configuration what stays in force of the `old` one.
+/// Copies the values of the protected cluster options (see [`options`]) from the `old` configuration into the `new` one, wherever the
+/// change is not allowed to reset them. Returns the options whose values were put back.
 pub fn keep(old: &Element, new: &mut Element, manner: Manner) -> Vec<Kept> {
     let mut kept = Vec::new();
     for option in options() {
-        let Some(in_force) = unusual(old, option) else {
+        let Some(in_force) = non_default_value(old, option) else {
             continue;
         };
-        let is_hold = option.lasts() == Some(Lasts::UntilEnded);
+        let is_hold = option.lasts() == Some(OptionPersistence::UntilEnded);
         let text = pair(new, option).map(|pair| pair.attr("value").unwrap_or_default());
         let (stays, invalid) = match (value(new, option), text) {
             (Some(wanted), _) => (
@@ -126,10 +133,12 @@ pub fn keep(old: &Element, new: &mut Element, manner: Manner) -> Vec<Kept> {
     kept
 }
 
-/// Returns what a cluster with this document would keep in spite of an operation.
+/// Predicts which cluster options the coordinator would put back to their previous values if `operation` were applied to the CIB
+/// `document`. Changes nothing.
 #[must_use]
-pub fn kept_by(operation: &Operation, document: &Element) -> Vec<Kept> {
-    let is_at_stake = |old: &&Element| options().any(|option| unusual(old, option).is_some());
+pub fn options_kept_despite(operation: &Operation, document: &Element) -> Vec<Kept> {
+    let is_at_stake =
+        |old: &&Element| options().any(|option| non_default_value(old, option).is_some());
     let Some(old) = document.child("configuration").filter(is_at_stake) else {
         return Vec::new();
     };
@@ -139,7 +148,8 @@ pub fn kept_by(operation: &Operation, document: &Element) -> Vec<Kept> {
         .unwrap_or_default()
 }
 
-/// Gives one of the [`options`] a value in the `new` configuration. If it is missing there, it goes where the `old` one has it.
+/// Sets a protected cluster option (see [`options`]) to `value` in the `new` configuration. If `new` lacks the option, it is added to the
+/// same property set and at the same position as in `old`, or to the default property set if `old` lacks it too.
 pub fn set(old: &Element, new: &mut Element, option: &Setting, value: &str) {
     let is_it = |pair: &Element| pair.attr("name") == Some(option.name);
     let place = sets(old, option).find_map(|set| {
@@ -148,8 +158,8 @@ pub fn set(old: &Element, new: &mut Element, option: &Setting, value: &str) {
     });
     let usual = || (BOOTSTRAP, 0, format!("{BOOTSTRAP}-{}", option.name));
     let (set_id, position, pair_id) = place.unwrap_or_else(usual);
-    let added = Element::nvpair(free_id(new, &pair_id), option.name, value);
-    let own_set = Element::new("cluster_property_set").with_attr("id", free_id(new, set_id));
+    let added = Element::nvpair(make_id_unique(new, &pair_id), option.name, value);
+    let own_set = Element::new("cluster_property_set").with_attr("id", make_id_unique(new, set_id));
     let section = new.child_or_insert("crm_config");
     let counting = section.children_mut().filter(|set| counts(set, option));
     if let Some(pair) = counting
@@ -179,13 +189,15 @@ fn sets<'a>(
     all.filter(move |set| counts(set, &option))
 }
 
-/// What all members must read alike, whatever their clocks show, does not count in a set with a rule.
+/// Returns whether a value of `option` in this property set takes effect. For an `UntilSet` option, a set with a rule is ignored: a rule
+/// can depend on the time, and all members must read the same value even if their clocks differ.
 fn counts(set: &Element, option: &Setting) -> bool {
-    option.lasts() == Some(Lasts::UntilEnded) || set.child("rule").is_none()
+    option.lasts() == Some(OptionPersistence::UntilEnded) || set.child("rule").is_none()
 }
 
-/// A configuration from another cluster may use the id for something else.
-fn free_id(configuration: &Element, id: &str) -> String {
+/// Returns `id`, with `-kept` appended until no element of the configuration has that id. A configuration that comes from another cluster
+/// may already use the id for something else.
+fn make_id_unique(configuration: &Element, id: &str) -> String {
     let mut id = id.to_owned();
     while configuration.find_id(&id).is_some() {
         id.push_str("-kept");
@@ -208,7 +220,8 @@ mod tests {
         Element::new("configuration").with_child(Element::new("crm_config").with_child(set))
     }
 
-    /// The option's value after a direct change, an edited copy and a replacement.
+    /// Changes the option from `old` to `new` (`None` deletes it) once in each `Manner`: `Direct`, `Edited` and `Replaced`. Returns the
+    /// three values that are in force afterwards.
     fn after(option: &Setting, old: &str, new: Option<&str>) -> [Option<&'static str>; 3] {
         [Manner::Direct, Manner::Edited, Manner::Replaced].map(|manner| {
             let (old, mut new) = (with(option, Some(old)), with(option, new));

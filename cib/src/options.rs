@@ -118,13 +118,15 @@ impl Kind {
     }
 }
 
-/// How long a cluster option stays in force if it is not simply gone with its deletion. [`crate::lasting`] acts on this.
+/// What it takes to reset a cluster option that is protected from being reset by accident. [`crate::lasting`] enforces this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Lasts {
-    /// Until it gets another valid value. It stands for a part of `corosync.conf`, which no change of the configuration touches.
+pub enum OptionPersistence {
+    /// The value stays until another valid value is set, even if the option is deleted. In Pacemaker such a setting is in `corosync.conf`,
+    /// where no change of the CIB can affect it.
     UntilSet,
-    /// Until somebody deletes or changes this very option, because its end cannot be undone.
+    /// The value stays until somebody deliberately deletes or changes this option. Loading another configuration does not reset it, because
+    /// the effects of a reset cannot be undone.
     UntilEnded,
 }
 
@@ -157,9 +159,9 @@ impl Setting {
         self.name == name || self.other == Some(name)
     }
 
-    /// Returns how long it stays in force, if its deletion does not simply restore the default.
+    /// Returns how this option is protected from being reset by accident, or `None` if any deletion simply restores its default.
     #[must_use]
-    pub fn lasts(&self) -> Option<Lasts> {
+    pub fn lasts(&self) -> Option<OptionPersistence> {
         let mut all = cluster::LASTING.iter();
         all.find_map(|(name, lasts)| (*name == self.name).then_some(*lasts))
     }
@@ -256,7 +258,7 @@ macro_rules! options {
             use super::{Kind::*, Setting};
 
             #[allow(dead_code, reason = "only cluster options can outlast their deletion")]
-            pub(super) const LASTING: &[(&str, super::Lasts)] = &[$($(($name, super::Lasts::$lasts),)?)*];
+            pub(super) const LASTING: &[(&str, super::OptionPersistence)] = &[$($(($name, super::OptionPersistence::$lasts),)?)*];
 
             $(
                 #[doc = $about]

@@ -4,7 +4,7 @@ mod compat;
 
 pub use compat::{secrets_for, without_passwords};
 
-pub use crate::secret_files::SecretFile;
+pub use crate::secret_files::SecretFileParameter;
 
 use crate::{Element, options::resource::REMOTE_NODE};
 use std::collections::BTreeMap;

@@ -15,7 +15,7 @@
 mod forms;
 mod records;
 
-use crate::{Element, secret_files::SecretFile};
+use crate::{Element, secret_files::SecretFileParameter};
 use sha2::{Digest, Sha256};
 use std::{collections::BTreeSet, fmt::Write as _};
 
@@ -103,7 +103,8 @@ pub fn referenced(document: &Element) -> BTreeSet<Secret> {
         .flat_map(Element::descendants)
         .filter(|e| e.name() == "nvpair");
     let secrets = pairs.filter_map(|e| Secret::of(e.attr("name")?, e.attr("value")?));
-    let listed = SecretFile::listed_in(document).filter_map(|it| Secret::of(it.name, it.value));
+    let listed = SecretFileParameter::read_all_from_cib(document)
+        .filter_map(|it| Secret::of(it.name, it.value));
     secrets.chain(listed).collect()
 }
 
@@ -133,16 +134,19 @@ pub fn is_sensitive(name: &str) -> bool {
 /// ```
 #[must_use]
 pub fn must_hide(name: &str, value: &str) -> bool {
-    is_sensitive(name) && !records::is_record(name, value) || forms::has_secret(value)
+    is_sensitive(name) && !records::is_cluster_state_attribute(name, value)
+        || forms::has_secret(value)
 }
 
-/// Returns whether a parameter may lead to a file with a secret: by the reference of `cibsecret`, or by a path.
+/// Returns whether a parameter may refer to a file that holds a secret: its value is a placeholder of `cibsecret`, or contains a path
+/// through a directory named `secrets`.
 #[must_use]
 pub fn leads_to_file(name: &str, value: &str) -> bool {
     Secret::of(name, value).is_some() || value.contains(FOLDER)
 }
 
-/// Returns whether a value [must be hidden](must_hide), or [may lead to a file](leads_to_file) with a secret.
+/// Returns whether a parameter gives access to a secret: either its value [is a secret itself](must_hide), or it
+/// [may refer to a file](leads_to_file) that holds one.
 #[must_use]
 pub fn is_guarded(name: &str, value: &str) -> bool {
     must_hide(name, value) || leads_to_file(name, value)

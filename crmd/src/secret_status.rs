@@ -3,7 +3,7 @@
 //! Must never pass on anything but the names of parameters and resources.
 
 use crate::{events::Snapshot, local_server::Client};
-use cib::{Element, remote::SecretFile, secrets, store::read_secret};
+use cib::{Element, remote::SecretFileParameter, secrets, store::read_secret};
 use crmd_core::{
     ids::NodeName,
     request::PRIVATE,
@@ -127,7 +127,7 @@ fn needed(document: &Element, own: &str) -> Vec<Needed> {
             }
         }
     }
-    for file in SecretFile::listed_in(document) {
+    for file in SecretFileParameter::read_all_from_cib(document) {
         let is_named = |it: &Needed| it.resource == file.resource && it.name == file.name;
         if secrets::Secret::of(file.name, file.value).is_some() && !needed.iter().any(is_named) {
             needed.push(Needed {

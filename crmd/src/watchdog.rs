@@ -100,7 +100,7 @@ impl Watchdog {
 
 fn open(settings: &config::Watchdog, is_promised: bool) -> io::Result<Box<dyn Device>> {
     let is_kernels = fs::metadata(&settings.device)?.file_type().is_char_device();
-    insist(settings.check_hardware(), is_promised)?;
+    insist(settings.reject_virtual_device_unless_allowed(), is_promised)?;
     if !is_kernels {
         let mut stand_in = StandIn(settings.device.clone(), settings.timeout_ms());
         stand_in.feed()?;

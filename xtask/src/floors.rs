@@ -207,7 +207,7 @@ fn leaves(tree: &str) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Splits the text between two braces at its own commas.
+/// Splits the contents of a `use` group, such as `a, b::{c, d}`, at its top-level commas. Commas inside nested braces do not split it.
 fn branches(inside: &str) -> impl Iterator<Item = &str> {
     let mut depth = 0;
     let parts = inside.split(move |c: char| {

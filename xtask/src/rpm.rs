@@ -66,7 +66,7 @@ pub(crate) fn package(
     Ok(package)
 }
 
-/// Builds the packages of a spec file from the files below `root`, into `RPMS` in `work`.
+/// Runs `rpmbuild` on a spec file, with the files to be packaged staged under `root`. The packages are written to the directory `RPMS` in `work`.
 fn build(work: &Path, root: &Path, spec: &Path, compression: Compression) -> io::Result<()> {
     let mut build = Command::new("rpmbuild");
     for (name, path) in [
@@ -148,8 +148,9 @@ fn files(root: &Path, path: &str) -> io::Result<String> {
 mod tests {
     use super::*;
 
-    /// Runs `$1` in the background until `$2` is its name, then installs the packages in a database of their own, and lists them.
-    /// The other scripts and all files are left out, because they would change this machine.
+    /// A shell script that tests the installation of the RPM packages while a given process runs. It starts the program `$1` in the
+    /// background, waits for a process named `$2`, installs the packages into a private RPM database, and prints which were installed. It
+    /// skips the files under `/usr` and the `%pre`, `%post` and `%posttrans` scriptlets, because they would change this machine.
     const INSTALL: &str = r#"rm -rf installed; $1 1h >/dev/null 2>&1 &
         until pgrep -x "$2" >/dev/null; do sleep 0.01; done
         rpm --dbpath "$PWD/installed" --upgrade --nodeps --nopre --nopost --noposttrans --excludepath /usr RPMS/*.rpm 2>&1

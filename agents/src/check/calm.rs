@@ -1,7 +1,8 @@
-//! Lets the check of a port leave out attempts while the kernel shows no sign of trouble. Many servers log every connection that
-//! says nothing, and a check every two seconds would fill their logs.
+//! Lets the monitor of a port skip its test connection while the port is "calm", which means that the kernel shows no symptom of trouble,
+//! such as a waiting client or a suspended server process. Many servers log every connection that sends no request, so a test connection
+//! every two seconds would fill their logs.
 //!
-//! A sign only causes an attempt, and never a failure. So a wrong sign costs no more than a line in the server's log.
+//! A symptom never fails the monitor by itself. It only causes a test connection, so a false alarm costs one line in the server's log.
 
 use crate::{
     hang,
@@ -13,22 +14,22 @@ use process::remains::Process;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf, thread, time::Duration};
 
-/// A healthy server has served a waiting client after this time.
-const MOMENT: Duration = Duration::from_millis(100);
+/// How long to wait before looking again at a client that is waiting for the server. A healthy server serves the client within this time.
+const WAITING_CLIENT_GRACE: Duration = Duration::from_millis(100);
 
-/// The state of the server when it last passed.
+/// The state of the server's sockets and processes when the server last passed the check. Later monitors compare the current state with it.
 #[derive(Default, Serialize, Deserialize)]
 struct Passed {
     at_ms: u64,
-    /// The inodes of its listening sockets.
+    /// The inodes of the server's listening sockets.
     listeners: BTreeSet<u64>,
-    /// The processes that have them open.
+    /// The server's processes, which are those that have the listening sockets open.
     owners: Vec<Process>,
-    /// The clients that it was neglecting even then.
+    /// The addresses of the clients that were already waiting for the server when it passed. They do not count as a symptom of trouble.
     neglected: BTreeSet<SocketAddr>,
 }
 
-/// The checked port, and the file that remembers its last pass.
+/// A port that the check tests, with the path of the file that stores the server's state at the last successful test.
 pub(super) struct Port {
     pub(super) protocol: Protocol,
     pub(super) address: SocketAddr,
@@ -40,7 +41,8 @@ impl Port {
         let all = self.sockets();
         let listeners = listeners(&all);
         let mut owners = sockets::owners(&listeners);
-        // The kernel shows nothing of a server in a container. Without an owner, the port is never calm.
+        // Ignore proxies such as docker-proxy, because their state says nothing about the server behind them. If no process remains in the
+        // list, no monitor skips its test connection.
         owners.retain(|it| !KnownProgram::named(&sockets::name_of(*it)).stands_in());
         let passed = Passed {
             at_ms: now_ms(),
@@ -48,28 +50,29 @@ impl Port {
             listeners,
             neglected: waiting(all.iter().filter(|it| !it.listens())),
         };
-        // Without the file, every monitor makes its attempt.
+        // A failed write is harmless: without the file, every monitor makes a test connection.
         let _ = scratch::write(&self.file, &passed);
     }
 
-    /// Whether the server has passed within this time, is still the same, is not suspended, and keeps no client waiting.
-    pub(super) fn is_calm(&self, interval: Duration) -> bool {
+    /// Returns whether this monitor may skip its test connection. That requires that the server has passed a test within `interval`, still
+    /// has the same listening sockets and a live process, is not suspended, and keeps no new client waiting.
+    pub(super) fn can_skip_attempt(&self, interval: Duration) -> bool {
         let (passed, all): (Passed, _) = (scratch::read(&self.file), self.sockets());
         let is_recent = Duration::from_millis(now_ms().saturating_sub(passed.at_ms)) < interval;
         let mut living = passed.owners.iter().filter(|it| it.is_alive()).peekable();
         let is_same = living.peek().is_some() && listeners(&all) == passed.listeners;
-        if !is_recent || !is_same || living.any(|it| hang::is_suspended(it.id())) {
+        if !is_recent || !is_same || living.any(|it| hang::is_process_suspended(it.id())) {
             return false;
         }
         let new = &waiting(&all) - &passed.neglected;
         new.is_empty() || {
-            thread::sleep(MOMENT);
+            thread::sleep(WAITING_CLIENT_GRACE);
             new.is_disjoint(&waiting(&self.sockets()))
         }
     }
 
     fn sockets(&self) -> Vec<Socket> {
-        self.protocol.sockets_at(self.address)
+        self.protocol.sockets_with_local_address(self.address)
     }
 }
 
@@ -78,7 +81,8 @@ fn listeners(all: &[Socket]) -> BTreeSet<u64> {
     listeners.map(|it| it.inode).collect()
 }
 
-/// The peers of the sockets that the server is behind with. A listener's peer is the address 0.
+/// Returns the addresses of the clients that are waiting for the server on these sockets. A listening socket with a non-empty queue
+/// contributes the unspecified address with port 0, because it has no peer.
 fn waiting<'s>(sockets: impl IntoIterator<Item = &'s Socket>) -> BTreeSet<SocketAddr> {
     let behind = sockets.into_iter().filter(|it| it.is_behind());
     behind.map(|it| it.peer).collect()
@@ -103,19 +107,19 @@ mod tests {
             address: listener.local_addr().unwrap(),
             file: dir.path().join("calm"),
         };
-        let is_calm = || port.is_calm(Duration::from_secs(3_600));
-        assert!(!is_calm(), "it has never passed");
+        let can_skip_attempt = || port.can_skip_attempt(Duration::from_secs(3_600));
+        assert!(!can_skip_attempt(), "it has never passed");
         port.note_pass();
-        assert!(is_calm() && !port.is_calm(Duration::ZERO));
+        assert!(can_skip_attempt() && !port.can_skip_attempt(Duration::ZERO));
         let mut client = TcpStream::connect(port.address).unwrap();
-        assert!(!is_calm(), "the client is not accepted");
+        assert!(!can_skip_attempt(), "the client is not accepted");
         let _accepted = listener.accept().unwrap();
-        assert!(is_calm());
+        assert!(can_skip_attempt());
         client.write_all(b"hello").unwrap();
-        assert!(!is_calm(), "its request is not read");
+        assert!(!can_skip_attempt(), "its request is not read");
         port.note_pass();
-        assert!(is_calm(), "the server has passed despite that");
+        assert!(can_skip_attempt(), "the server has passed despite that");
         drop(listener);
-        assert!(!is_calm());
+        assert!(!can_skip_attempt());
     }
 }

@@ -1,4 +1,4 @@
-//! Finds the check that fits a running server, from the ports on which it listens.
+//! Suggests a health check (a value for the option `--check`) for a running server, based on the ports on which the server listens.
 
 use crate::sockets::{self, Protocol};
 use std::{
@@ -7,13 +7,19 @@ use std::{
 };
 
 const DNS_PORT: u16 = 53;
-/// The kernel gives ports from here on to clients, and a UDP client's socket looks like a server's.
-const FIRST_CLIENT_PORT: u16 = 32_768;
+/// The start of Linux's default range of ephemeral ports. A UDP socket on such a port probably belongs to a client, although in
+/// `/proc/net/udp` it looks like a server's socket.
+const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 
-/// Returns the value of `--check` for the processes that `is_server` accepts, if they listen at the service's address, or without
-/// one, on loopback.
+/// Returns a value for the option `--check`, such as `80` or `udp:123`, that tests a port on which a running server listens.
+///
+/// `is_server` selects the server's processes by pid. Only ports that are reachable at `ip` count, or at 127.0.0.1 if `ip` is `None`.
+/// Returns `None` if there is no suitable port.
 #[must_use]
-pub fn fitting_check(is_server: impl Fn(i32) -> bool, ip: Option<IpAddr>) -> Option<String> {
+pub fn suggest_check_for_server(
+    is_server: impl Fn(i32) -> bool,
+    ip: Option<IpAddr>,
+) -> Option<String> {
     let pids = sockets::numbered("/proc").filter(|pid| is_server(*pid));
     let inodes = BTreeSet::from_iter(pids.flat_map(sockets::opened_by));
     let ip = ip.unwrap_or(Ipv4Addr::LOCALHOST.into());
@@ -29,14 +35,15 @@ pub fn fitting_check(is_server: impl Fn(i32) -> bool, ip: Option<IpAddr>) -> Opt
     choose(&ports)
 }
 
-/// A server's main port is usually its lowest, and those for metrics or administration are higher.
+/// Chooses which of a server's ports to check, and returns it as a value for `--check`. DNS is preferred. Otherwise the lowest port is
+/// chosen, because ports for metrics or administration are usually higher than the main port.
 fn choose(ports: &BTreeSet<(u16, Protocol)>) -> Option<String> {
     if ports.contains(&(DNS_PORT, Protocol::Udp)) {
         return Some(format!("dns:{DNS_PORT}"));
     }
     ports.iter().find_map(|(port, protocol)| match protocol {
         Protocol::Tcp => Some(port.to_string()),
-        Protocol::Udp => (*port < FIRST_CLIENT_PORT).then(|| format!("udp:{port}")),
+        Protocol::Udp => (*port < FIRST_EPHEMERAL_PORT).then(|| format!("udp:{port}")),
     })
 }
 

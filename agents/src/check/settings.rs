@@ -1,6 +1,6 @@
 //! The parameters of a check.
 
-use crate::probe::{Datagram, Probe};
+use crate::probe::{Probe, TestDatagram};
 use client::values;
 use reqwest::Url;
 use std::{
@@ -12,16 +12,18 @@ use std::{
 pub const URL: &str = "url";
 /// The parameter with a TCP port to connect to.
 pub const PORT: &str = "port";
-/// The parameter with a UDP port whose queue must be read.
+/// The name of the parameter that gives a UDP port to check. The check passes if the server reads the datagrams that are sent to that port.
 pub const UDP_PORT: &str = "udp_port";
-/// The parameter with the UDP port of a name server.
+/// The name of the parameter that gives the UDP port of a DNS server. The check sends a DNS query to that port.
 pub const DNS_PORT: &str = "dns_port";
-/// The parameters that say what a service's check asks. It has one of them.
+/// The names of the parameters that select what a service's check tests: a URL, a port or a command. A check has exactly one of them.
 pub const QUESTIONS: &[&str] = &[URL, PORT, UDP_PORT, DNS_PORT, COMMAND];
-/// The parameter with the time between the attempts on a port while the kernel shows no sign of trouble.
-pub const CALM_INTERVAL: &str = "calm_interval";
-/// The parameter with the time after which the stop of a unit that has failed the check kills a server that does nothing.
-pub const KILL_AFTER: &str = "kill_after";
+/// The name of the parameter that gives the time between two real tests of a port while the kernel shows no symptom of trouble, such as a
+/// waiting client. The monitors in between do not contact the server.
+pub const ATTEMPT_INTERVAL_WHILE_HEALTHY: &str = "calm_interval";
+/// The name of the parameter that shortens the stop of a systemd unit after a failed check. The stop kills the server once the server has
+/// shown no activity for the given time.
+pub const KILL_HUNG_SERVER_AFTER: &str = "kill_after";
 /// The parameter with a shell command to run.
 pub const COMMAND: &str = "command";
 /// The parameter with the user for the command.
@@ -100,8 +102,8 @@ impl Settings {
             retry_after: optional(RETRY_AFTER)?,
             every: optional(EVERY)?,
             hold_off: optional(HOLD_OFF)?.unwrap_or_default(),
-            calm_interval: optional(CALM_INTERVAL)?,
-            kill_after: optional(KILL_AFTER)?,
+            calm_interval: optional(ATTEMPT_INTERVAL_WHILE_HEALTHY)?,
+            kill_after: optional(KILL_HUNG_SERVER_AFTER)?,
         })
     }
 
@@ -168,12 +170,12 @@ fn probe<'p>(parameter: &impl Fn(&str) -> Option<&'p str>) -> Result<Probe, Stri
             Ok(Probe::of_url_at(url, ip))
         }
         [(PORT, port)] => Ok(Probe::of_port(address(PORT, port)?)),
-        [(UDP_PORT, port)] => Ok(Probe::of_datagram(
-            Datagram::Empty,
+        [(UDP_PORT, port)] => Ok(Probe::new_udp_probe(
+            TestDatagram::Empty,
             address(UDP_PORT, port)?,
         )),
-        [(DNS_PORT, port)] => Ok(Probe::of_datagram(
-            Datagram::DnsQuery,
+        [(DNS_PORT, port)] => Ok(Probe::new_udp_probe(
+            TestDatagram::DnsQuery,
             address(DNS_PORT, port)?,
         )),
         [(COMMAND, line)] => Ok(Probe::of_command_as(line, parameter(USER))),

@@ -1,15 +1,16 @@
-//! Works out when a node that has joined, or has recovered from a fault, would run its scripts for MASTER without a wait.
+//! Decides when this node is ready to become the master of a keepalived-style service. A node that has just joined or recovered from a
+//! fault must be a backup for `script_wait` before its MASTER scripts may run. It is ready once that time is over.
 //!
-//! Until then, the service prefers a node that is ready. The master is always ready, so that it never loses the service for that reason.
+//! The service prefers nodes that are ready. The current master always counts as ready, so that this preference never moves the service away from it.
 
 use super::states::{Sight, State};
 use std::time::{Duration, Instant};
 
-/// What the watcher has seen of this node.
+/// Tracks whether this node is ready to become the master, from the states that the agent's background process has observed.
 #[derive(Debug, Default)]
 pub(super) struct Readiness {
     standing: Standing,
-    /// Whether the cluster has this node as ready.
+    /// Whether the node attribute that marks this node as ready is currently set in the CIB.
     is_published: bool,
 }
 
@@ -19,7 +20,7 @@ enum Standing {
     Unknown,
     Faulty,
     BackupSince(Instant),
-    /// The node has had the service since its last fault.
+    /// The service has run on this node since the node's last fault, so the node counts as ready without any wait.
     Proven,
 }
 
@@ -39,7 +40,8 @@ impl Readiness {
         };
     }
 
-    /// Returns whether the node is ready, if the cluster has yet to be told so. A watcher that replaces another withdraws nothing.
+    /// Returns the node's new readiness if the node attribute must be updated, and otherwise `None`. Only a fault clears the attribute. So
+    /// a restart of the agent's background process, which forgets how long the node has been a backup, does not make the node unready.
     pub(super) fn change(&self, script_wait: Duration, now: Instant) -> Option<bool> {
         let is_ready = match self.standing {
             Standing::Faulty => false,
@@ -65,11 +67,16 @@ mod tests {
             (5, Fault, Some(false)),
             (6, Backup, None),
             (7, Master, Some(true)),
-            // An address that restarts here must not move meanwhile.
+            // While the service's IP address restarts on the master, the node briefly looks like a backup. It must stay ready, or the
+            // service would move away.
             (8, Backup, None),
         ] {
             let now = began + Duration::from_secs(second);
-            readiness.see(Some(Sight::in_state(state)), readiness.is_published, now);
+            readiness.see(
+                Some(Sight::fixture_for_state(state)),
+                readiness.is_published,
+                now,
+            );
             assert_eq!(
                 readiness.change(Duration::from_secs(4), now),
                 change,

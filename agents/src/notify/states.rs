@@ -19,7 +19,7 @@ pub(super) enum State {
 pub(super) struct Sight {
     /// Whether it runs here; `None`: only a part does, or it is being started, stopped or probed.
     serves: Option<bool>,
-    /// Whether any part runs here, or is being started or stopped here.
+    /// Whether at least one of the service's resources is running, starting or stopping on this node.
     pub(super) has_part: bool,
     /// Whether a tracker bars this node; `None`: one has no result.
     is_barred: Option<bool>,
@@ -78,7 +78,7 @@ impl Sight {
     }
 
     #[cfg(test)]
-    pub(super) fn in_state(state: State) -> Self {
+    pub(super) fn fixture_for_state(state: State) -> Self {
         Self {
             serves: Some(state == State::Master),
             has_part: state == State::Master,
@@ -107,7 +107,7 @@ impl Sight {
     }
 }
 
-/// Whether a node has a transient attribute.
+/// Returns whether the CIB `document` has a transient attribute of this name for the node, whatever its value.
 pub(super) fn is_set(document: &Element, node: &str, attribute: &str) -> bool {
     let all = nodes::find(document, node).map(|it| nodes::transient_attributes(document, &it));
     all.is_some_and(|all| all.iter().any(|it| it.0 == attribute))

@@ -19,7 +19,7 @@ pub(crate) struct Info {
     pub(crate) is_syncing: bool,
     pub(crate) is_loading: bool,
     pub(crate) has_keys: bool,
-    /// A client has subscribed to a channel.
+    /// At least one client has subscribed to a Pub/Sub channel on this server. If none has, no Sentinel is connected.
     pub(crate) has_channels: bool,
     /// A replica has no keys, and no offset from which it could continue. It has never had data, or has dropped it for a full
     /// synchronization. In that case `position` still describes the dropped data.

@@ -138,7 +138,7 @@ impl<'c> Instance<'c> {
         };
         let (is_primary, tended) = match self.look(server) {
             Ok(info) => {
-                self.look_for_sentinel(&info);
+                self.update_sentinel_connected_flag(&info);
                 (info.is_primary, self.tend_with(info, Occasion::Monitor))
             }
             Err(Trouble::Late | Trouble::Busy) => return Err(self.verdict()),

@@ -12,7 +12,7 @@ pub(super) struct State {
     pub(super) process: Option<Process>,
     /// The agent has not started it, so it lacks the agent's socket.
     pub(super) is_adopted: bool,
-    /// A Sentinel was connected to the server at the last monitor.
+    /// Whether the last monitor found a Redis Sentinel connected to the server.
     pub(super) has_sentinel: bool,
     /// The login that has worked last.
     pub(super) login: Option<Login>,

@@ -1,11 +1,13 @@
-//! The attributes and properties that the cluster and its agents name after a resource or a node.
+//! Recognises the node attributes and cluster properties in which the cluster and its agents store state, so that their values are not
+//! hidden as secrets.
 //!
-//! Such a name says nothing about the value: a service may well be called `valkey` or `keycloak`.
+//! Their names contain a resource id or a node name. So a word such as "key" in the name does not indicate a secret: the service may simply
+//! be called `valkey` or `keycloak`.
 
 use crate::value;
 
-/// How their names begin. The id of the resource, or the name of the node, follows.
-const BEGINNINGS: [&str; 8] = [
+/// The prefixes of the names of attributes in which the cluster or an agent stores state. A resource id or a node name follows the prefix.
+const STATE_ATTRIBUTE_PREFIXES: [&str; 8] = [
     "#copy-",
     "fail-count-",
     "last-failure-",
@@ -16,8 +18,8 @@ const BEGINNINGS: [&str; 8] = [
     "systole-stale-data-",
 ];
 
-/// What follows the id of the resource in the names of the others.
-const ENDINGS: [&str; 14] = [
+/// The suffixes of the names of attributes in which the cluster or an agent stores state. A resource id comes before the suffix.
+const STATE_ATTRIBUTE_SUFFIXES: [&str; 14] = [
     "-copies",
     "-failed",
     "-last-committed",
@@ -34,16 +36,21 @@ const ENDINGS: [&str; 14] = [
     "_mysql_master_IP",
 ];
 
-/// How the names of promotion scores begin, and those that the agent `attribute` sets. A parameter's name may begin so too.
-const SCORES: [&str; 2] = ["master-", "opa-"];
+/// The prefixes of the names of promotion scores (`master-`) and of the node attributes that `ocf:pacemaker:attribute` sets (`opa-`). A
+/// secret parameter can have the same prefix, so the prefix alone does not prove that a value is harmless.
+const SCORE_ATTRIBUTE_PREFIXES: [&str; 2] = ["master-", "opa-"];
 
-/// With one of these as its last word, a name that begins like that of a promotion score is a login, such as `master-password`.
-const PASSWORDS: [&str; 5] = ["pass", "passphrase", "passwd", "password", "pwd"];
+/// A name that ends in one of these words is treated as a password, even if it starts like the name of a promotion score. An example is
+/// `master-password`.
+const PASSWORD_NAME_SUFFIXES: [&str; 5] = ["pass", "passphrase", "passwd", "password", "pwd"];
 
-/// Whether a name and its value are such a record.
-pub(super) fn is_record(name: &str, value: &str) -> bool {
-    BEGINNINGS.iter().any(|it| name.starts_with(it))
-        || ENDINGS.iter().any(|it| name.ends_with(it))
+/// Returns whether this attribute holds state of the cluster or of an agent, such as a fail count or a promotion score. Such an attribute
+/// is not a secret, even if its name contains a word such as "key".
+pub(super) fn is_cluster_state_attribute(name: &str, value: &str) -> bool {
+    STATE_ATTRIBUTE_PREFIXES
+        .iter()
+        .any(|it| name.starts_with(it))
+        || STATE_ATTRIBUTE_SUFFIXES.iter().any(|it| name.ends_with(it))
         || is_score(name, value)
 }
 
@@ -51,10 +58,14 @@ fn is_score(name: &str, text: &str) -> bool {
     let last_word = name.rsplit(['-', '_']).next().unwrap_or_default();
     let size = text.trim_start_matches(['+', '-']);
     let is_number = size == "INFINITY" || size.parse().is_ok_and(|it: i32| it <= value::INFINITY);
-    let is_login = PASSWORDS
+    let is_login = PASSWORD_NAME_SUFFIXES
         .iter()
         .any(|it| last_word.eq_ignore_ascii_case(it));
-    SCORES.iter().any(|it| name.starts_with(it)) && is_number && !is_login
+    SCORE_ATTRIBUTE_PREFIXES
+        .iter()
+        .any(|it| name.starts_with(it))
+        && is_number
+        && !is_login
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
-//! The TCP connections to an address that moves between nodes, and the source of the answers that it gives by UDP.
+//! Lists and ends the TCP connections to a virtual IP address that moves between nodes. Also makes UDP servers reply from that address.
 //!
-//! The daemon of the address's node lists the connections, and the other daemons keep that list in a [`Store`]. When the address arrives on
-//! one of those nodes, its agent tells the clients that their connections have ended. A wrong list must never cost more than packets.
+//! The daemon on the node that has the address lists its connections, and the daemons on the other nodes keep that list in a [`Store`].
+//! When the address moves to one of those nodes, its resource agent uses the list to tell the clients that their connections have ended. A
+//! wrong or outdated list must never do more harm than causing a few needless packets.
 
 mod forwarded;
 mod netlink;
@@ -13,7 +14,7 @@ mod udp;
 pub use snapshot::Snapshot;
 pub use sockets::{Socket, check_kernel};
 pub use store::Store;
-pub use udp::UdpAnswers;
+pub use udp::UdpReplySourceRules;
 
 use std::{
     collections::BTreeSet,

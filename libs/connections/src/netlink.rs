@@ -1,4 +1,4 @@
-//! Sends requests to the kernel through netlink(7), and reads and writes their attributes.
+//! Sends requests to the kernel through netlink(7), and encodes and decodes the attributes of netlink messages.
 
 use netlink_packet_core::{
     DefaultMessage, Emitable as _, NLA_F_NESTED, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage,
@@ -12,7 +12,7 @@ pub(crate) const IPV6: u8 = AddressFamily::INET6.as_raw() as u8;
 /// The kernel sends no more than this at once.
 const ANSWER_BYTES: usize = 32 << 10;
 
-/// The type, the flags and the body of a message.
+/// A netlink request, as its message type, its `NLM_F_*` flags and its payload.
 pub(crate) type Request = (u16, u16, Vec<u8>);
 
 pub(crate) struct Kernel {
@@ -28,8 +28,8 @@ impl Kernel {
         Ok(Self { socket, buffer })
     }
 
-    /// Sends the requests together, and passes the body of each answer to `take`. Exactly one of them must ask for a dump or for
-    /// an acknowledgement.
+    /// Sends all requests to the kernel in one datagram, and calls `take` with the payload of each reply. Exactly one request must have the
+    /// flag `NLM_F_DUMP` or `NLM_F_ACK`, because this function reads until the first end of a dump or the first acknowledgement.
     pub(crate) fn ask(
         &mut self,
         requests: impl IntoIterator<Item = Request>,
@@ -70,8 +70,8 @@ pub(crate) fn family(address: IpAddr) -> u8 {
     if address.is_ipv4() { IPV4 } else { IPV6 }
 }
 
-/// The body of a request to netfilter: a `struct nfgenmsg`, and these attributes.
-pub(crate) fn to_netfilter(family: u8, attributes: &[Vec<u8>]) -> Vec<u8> {
+/// Builds the payload of a netlink request to netfilter: a `struct nfgenmsg` header for the address family, followed by the encoded attributes.
+pub(crate) fn build_netfilter_payload(family: u8, attributes: &[Vec<u8>]) -> Vec<u8> {
     [vec![family, 0, 0, 0], attributes.concat()].concat()
 }
 
@@ -82,7 +82,7 @@ pub(crate) fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// An attribute with a number, which netfilter expects in the network's byte order.
+/// Encodes a netlink attribute that holds a 32-bit number. The number is in network byte order, as netfilter expects.
 pub(crate) fn number(kind: u16, value: u32) -> Vec<u8> {
     attribute(kind, &value.to_be_bytes())
 }
@@ -91,7 +91,8 @@ pub(crate) fn nested(kind: u16, attributes: &[Vec<u8>]) -> Vec<u8> {
     attribute(kind | NLA_F_NESTED, &attributes.concat())
 }
 
-/// Returns the value at the end of a path through nested attributes.
+/// Returns the payload of a nested netlink attribute, or `None` if it is missing. `path` lists the attribute types from the outermost to
+/// the innermost.
 pub(crate) fn find<'b>(attributes: &'b [u8], path: &[u16]) -> Option<&'b [u8]> {
     path.iter().try_fold(attributes, |within, kind| {
         let mut all = NlasIterator::new(within).ok()?;

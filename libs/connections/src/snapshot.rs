@@ -1,14 +1,15 @@
-//! All that this node's kernel has of the connections to some addresses, at one moment.
+//! Takes a snapshot of the TCP connections to given IP addresses, from this node's sockets and its conntrack table, and can end those connections.
 
-use crate::{Connection, Socket, forwarded::Forwarded};
+use crate::{Connection, Socket, forwarded::DnatConnection};
 use std::{collections::BTreeSet, io, net::IpAddr};
 
-/// The connections that end on this node, and those that it forwards to a container or another host.
+/// The TCP connections to given IP addresses at one moment: those that this node serves, those that it forwards by DNAT to a container or
+/// another host, and those of clients that run on this node.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot {
     served: Vec<Socket>,
-    forwarded: Vec<Forwarded>,
-    /// The sockets of the clients that run on this node.
+    forwarded: Vec<DnatConnection>,
+    /// The client-side sockets of programs on this node that are connected to one of the addresses.
     of_clients: Vec<Socket>,
 }
 
@@ -18,7 +19,10 @@ impl Snapshot {
     /// # Errors
     /// The kernel cannot list sockets.
     pub fn of(addresses: &[IpAddr], spared: &[u16]) -> io::Result<Self> {
-        let (sockets, mut snapshot) = (Socket::at_either_end(addresses, spared)?, Self::default());
+        let (sockets, mut snapshot) = (
+            Socket::list_with_local_or_remote_address(addresses, spared)?,
+            Self::default(),
+        );
         for socket in sockets {
             if addresses.contains(&socket.address()) {
                 snapshot.served.push(socket);
@@ -27,15 +31,15 @@ impl Snapshot {
                 snapshot.of_clients.push(socket);
             }
         }
-        // A kernel that cannot list its connection tracking must not keep the other clients from being told.
-        snapshot.forwarded = Forwarded::to(addresses).unwrap_or_default();
+        // An error from conntrack is ignored, so that the clients whose connections end at a local socket can still be reset.
+        snapshot.forwarded = DnatConnection::to(addresses).unwrap_or_default();
         let is_spared =
             |it: Connection| spared.contains(&it.port) || spared.contains(&it.client_port);
         snapshot.forwarded.retain(|it| !is_spared(it.connection));
         Ok(snapshot)
     }
 
-    /// Returns each connection with its address.
+    /// Returns every connection that this node serves or forwards, each with the IP address to which its client has connected.
     #[must_use]
     pub fn all(&self) -> BTreeSet<(IpAddr, Connection)> {
         let served = self.served.iter().map(|it| (it.address(), it.connection()));
@@ -43,10 +47,11 @@ impl Snapshot {
         served.chain(forwarded).collect()
     }
 
-    /// Returns the connections that their servers have not closed.
+    /// Returns the connections that are not being closed. A local socket is left out once its server has closed it, and a forwarded
+    /// connection once either end has closed it.
     #[must_use]
     pub fn in_use(&self) -> BTreeSet<Connection> {
-        let served = self.served.iter().filter(|it| !it.is_closing());
+        let served = self.served.iter().filter(|it| !it.is_in_fin_wait1());
         let forwarded = self.forwarded.iter().filter(|it| !it.is_closing);
         let forwarded = forwarded.map(|it| it.connection);
         served.map(Socket::connection).chain(forwarded).collect()
@@ -56,12 +61,15 @@ impl Snapshot {
     ///
     /// # Errors
     /// The kernel cannot do that, or does not allow it.
-    pub fn end_stale_clients(&self, listed: &BTreeSet<Connection>) -> io::Result<()> {
+    pub fn destroy_stale_local_client_sockets(
+        &self,
+        listed: &BTreeSet<Connection>,
+    ) -> io::Result<()> {
         let stale = listed - &self.all().into_iter().map(|it| it.1).collect();
         let sockets = self
             .of_clients
             .iter()
-            .filter(|it| stale.contains(&it.as_client()));
+            .filter(|it| stale.contains(&it.connection_with_local_end_as_client()));
         Socket::destroy(&Vec::from_iter(sockets.copied()))
     }
 
@@ -77,9 +85,9 @@ impl Snapshot {
         let of_clients = self
             .of_clients
             .iter()
-            .filter(|it| meant.contains(&it.as_client()));
+            .filter(|it| meant.contains(&it.connection_with_local_end_as_client()));
         let destroyed = Socket::destroy(&Vec::from_iter(served.chain(of_clients).copied()));
         let forwarded = self.forwarded.iter();
-        Forwarded::delete(forwarded.filter(|it| meant.contains(&it.connection))).and(destroyed)
+        DnatConnection::delete(forwarded.filter(|it| meant.contains(&it.connection))).and(destroyed)
     }
 }

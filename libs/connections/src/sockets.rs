@@ -36,13 +36,17 @@ impl Socket {
     /// # Errors
     /// The kernel cannot list sockets.
     pub fn of(addresses: &[IpAddr], spared: &[u16]) -> io::Result<Vec<Self>> {
-        let mut all = Self::at_either_end(addresses, spared)?;
+        let mut all = Self::list_with_local_or_remote_address(addresses, spared)?;
         all.retain(|it| addresses.contains(&it.address()));
         Ok(all)
     }
 
-    /// The same, and the sockets that are connected to one of these addresses.
-    pub(crate) fn at_either_end(addresses: &[IpAddr], spared: &[u16]) -> io::Result<Vec<Self>> {
+    /// Returns the open TCP sockets whose local or remote address is one of `addresses`. Sockets with one of the `spared` ports at either
+    /// end are left out.
+    pub(crate) fn list_with_local_or_remote_address(
+        addresses: &[IpAddr],
+        spared: &[u16],
+    ) -> io::Result<Vec<Self>> {
         let (mut kernel, mut found) = (Kernel::open(SOCK_DIAG)?, Vec::new());
         // A socket for IPv6 can have a connection of IPv4 too.
         for family in [IPV4, IPV6] {
@@ -72,13 +76,13 @@ impl Socket {
         Connection::new((self.ip(20), self.port(2)), self.port(0))
     }
 
-    /// Returns its connection as the other end sees it.
-    pub(crate) fn as_client(&self) -> Connection {
+    /// Returns the socket's connection, treating the local end as the client and the remote end as the server.
+    pub(crate) fn connection_with_local_end_as_client(&self) -> Connection {
         Connection::new((self.address(), self.port(0)), self.port(2))
     }
 
-    /// Whether its owner has closed it, and the other end has not acknowledged that.
-    pub(crate) fn is_closing(&self) -> bool {
+    /// Returns whether the local process has closed the socket, and the peer has not yet acknowledged the FIN (the state `FIN_WAIT1`).
+    pub(crate) fn is_in_fin_wait1(&self) -> bool {
         self.state == FIN_WAIT1
     }
 
@@ -109,14 +113,14 @@ impl Socket {
         }
     }
 
-    /// Reads a `struct inet_diag_msg`.
+    /// Parses one socket from the kernel's `sock_diag` reply, which is a `struct inet_diag_msg`. Returns `None` if the reply is too short.
     fn read(answer: &[u8]) -> Option<Self> {
         let (&[family, state, ..], rest) = answer.split_first_chunk::<4>()?;
         let id = *rest.first_chunk()?;
         Some(Self { family, state, id })
     }
 
-    /// A request with a `struct inet_diag_req_v2`.
+    /// Builds a `sock_diag` netlink request about this socket, with the message type `kind`. Its payload is a `struct inet_diag_req_v2`.
     fn request(&self, kind: u16, flags: u16) -> Request {
         let head = [[self.family, TCP, 0, 0], OPEN.to_ne_bytes()];
         (kind, flags, [head.as_flattened(), &self.id].concat())

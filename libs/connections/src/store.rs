@@ -46,7 +46,8 @@ impl Store {
         lists.collect()
     }
 
-    /// Whether a list for an address has come since the last were taken. Only a node that has the address sends one.
+    /// Returns whether a list of connections for `address` has arrived from another node since the last call of [`Self::take`]. Only the
+    /// node that has an address sends such lists, so `true` means that another node has had the address since then.
     #[must_use]
     pub fn has_list(&self, address: IpAddr) -> bool {
         fs::read_dir(self.0.join(address.to_string())).is_ok_and(|mut it| it.next().is_some())

@@ -1,9 +1,11 @@
-//! Has UDP servers answer from the address at which they were asked.
+//! Makes UDP servers reply from the virtual IP address to which the client sent its request.
 //!
-//! If a server listens on all addresses and does not choose a source, the kernel gives its answers the node's own address, and most
-//! clients drop them. So a table of nftables remembers which client's socket has asked which port of the address, and corrects the source
-//! of the datagrams from that port to that socket. The table needs neither the program `nft` nor connection tracking, drops nothing, and
-//! has no effect on a node that lacks the address. For 192.0.2.100, `nft list ruleset` shows these rules:
+//! If a server listens on all addresses and does not choose a source address, the kernel sends its replies from the node's own address, and
+//! most clients drop them. To correct that, an nftables table remembers the client's address, the client's port and the server's port of
+//! each request to the virtual address. It then rewrites the source address of the matching replies.
+//!
+//! The table needs neither the program `nft` nor connection tracking. It drops no packets, and has no effect on a node that does not have
+//! the address. For 192.0.2.100, `nft list ruleset` shows these rules:
 //!
 //! ```text
 //! input:  ip daddr 192.0.2.100 update @asked { ip saddr . udp sport . udp dport }
@@ -11,135 +13,145 @@
 //! output: ip saddr != 192.0.2.100 ip daddr . udp dport . udp sport @asked ip saddr set 192.0.2.100
 //! ```
 
-use crate::netlink::{self, Kernel, Request, attribute, nested, number, to_netfilter};
+use crate::netlink::{self, Kernel, Request, attribute, build_netfilter_payload, nested, number};
 use netlink_packet_core::{NLM_F_ACK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL};
 use rustix::net::netlink::NETFILTER;
 use std::{io, net::IpAddr};
 
-/// How long a client's socket is remembered after its last datagram.
+/// How long the nftables set remembers a client after the client's last datagram to the virtual address.
 const TIMEOUT_MS: u64 = 60_000;
-/// The most sockets that are remembered. The answers to further ones stay as they are.
-const MOST_SOCKETS: u32 = 1 << 20;
+/// The maximum number of client sockets in the nftables set. Once the set is full, replies to further clients keep their uncorrected source address.
+const MAX_TRACKED_CLIENT_SOCKETS: u32 = 1 << 20;
 const SET: &str = "asked";
 
-// The numbers of linux/netfilter/nf_tables.h and nfnetlink.h. Those of attributes are named where they are used.
-const SUBSYSTEM: u8 = 10;
-const BATCH_BEGIN: u16 = 16;
-const BATCH_END: u16 = 17;
-const NEW_TABLE: u8 = 0;
-const GET_TABLE: u8 = 1;
-const DELETE_TABLE: u8 = 2;
-const NEW_CHAIN: u8 = 3;
-const NEW_RULE: u8 = 6;
-const NEW_SET: u8 = 9;
-const EQUAL: u32 = 0;
-const UNEQUAL: u32 = 1;
-const UPDATE: u32 = 1;
-const DELETE: u32 = 2;
-const NETWORK_HEADER: u32 = 1;
-const TRANSPORT_HEADER: u32 = 2;
-/// The first of the registers of four bytes.
-const REGISTER: u32 = 8;
+// Constants from linux/netfilter/nf_tables.h and nfnetlink.h. The numbers of netlink attributes are not listed here: each function that
+// needs some defines them as local variables.
+const NFNL_SUBSYS_NFTABLES: u8 = 10;
+const NFNL_MSG_BATCH_BEGIN: u16 = 16;
+const NFNL_MSG_BATCH_END: u16 = 17;
+const NFT_MSG_NEWTABLE: u8 = 0;
+const NFT_MSG_GETTABLE: u8 = 1;
+const NFT_MSG_DELTABLE: u8 = 2;
+const NFT_MSG_NEWCHAIN: u8 = 3;
+const NFT_MSG_NEWRULE: u8 = 6;
+const NFT_MSG_NEWSET: u8 = 9;
+const NFT_CMP_EQ: u32 = 0;
+const NFT_CMP_NEQ: u32 = 1;
+const NFT_DYNSET_OP_UPDATE: u32 = 1;
+const NFT_DYNSET_OP_DELETE: u32 = 2;
+const NFT_PAYLOAD_NETWORK_HEADER: u32 = 1;
+const NFT_PAYLOAD_TRANSPORT_HEADER: u32 = 2;
+/// The first of the 32-bit registers of nftables, in which one expression of a rule leaves data for the next.
+const NFT_REG32_00: u32 = 8;
 const UDP: u8 = 17;
 
-/// The table for one address.
+/// A handle for the nftables table that makes one virtual IP address the source of the UDP replies to its clients.
 #[derive(Clone, Copy, Debug)]
-pub struct UdpAnswers(IpAddr);
+pub struct UdpReplySourceRules(IpAddr);
 
-/// One end of a datagram.
+/// Selects the source or the destination of a datagram. The value is the position of that address or port in its header: the source comes first.
 #[derive(Clone, Copy)]
 enum End {
     Source = 0,
     Destination = 1,
 }
 
-impl UdpAnswers {
-    /// Takes the address from which the answers are to come.
+impl UdpReplySourceRules {
+    /// Returns the handle for the table that makes UDP replies come from `address`. This changes nothing in the kernel yet.
     #[must_use]
     pub fn of(address: IpAddr) -> Self {
         Self(address)
     }
 
-    /// Adds the table, unless it exists.
+    /// Creates the nftables table that corrects the source address of UDP replies. Does nothing if the table already exists.
     ///
     /// # Errors
     /// The kernel lacks nftables, or does not allow the change.
-    pub fn correct(self) -> io::Result<()> {
+    pub fn install(self) -> io::Result<()> {
         if self.exists()? {
             return Ok(());
         }
         let asks = |comparison, operation| {
             let (key, change) = (
                 self.load_key(End::Source, End::Destination),
-                change_set(operation),
+                modify_client_set_expression(operation),
             );
             [
-                self.is_udp_with(End::Destination, comparison),
+                self.match_udp_address_expressions(End::Destination, comparison),
                 key,
                 vec![change],
             ]
             .concat()
         };
         let answers = [
-            self.is_udp_with(End::Source, UNEQUAL),
+            self.match_udp_address_expressions(End::Source, NFT_CMP_NEQ),
             self.load_key(End::Destination, End::Source),
-            vec![is_in_set()],
-            self.set_source(),
+            vec![client_set_lookup_expression()],
+            self.rewrite_source_address_expressions(),
         ];
         let (local_in, local_out) = (1, 3);
         commit(vec![
-            self.request(NEW_TABLE, NLM_F_CREATE | NLM_F_EXCL, &[]),
+            self.request(NFT_MSG_NEWTABLE, NLM_F_CREATE | NLM_F_EXCL, &[]),
             self.set(),
-            // After a firewall, so that what it drops takes no room.
+            // Priority 200 runs this chain after the usual firewall chains, so that datagrams that the firewall drops do not fill the set of clients.
             self.chain("input", "filter", local_in, 200),
-            // Before connection tracking, which then takes the datagram for the reply that it is.
+            // Priority -300 runs this chain before connection tracking, which therefore sees the corrected source address and recognises
+            // the datagram as a reply.
             self.chain("output", "route", local_out, -300),
-            self.rule("input", &asks(EQUAL, UPDATE)),
-            self.rule("input", &asks(UNEQUAL, DELETE)),
+            self.rule("input", &asks(NFT_CMP_EQ, NFT_DYNSET_OP_UPDATE)),
+            self.rule("input", &asks(NFT_CMP_NEQ, NFT_DYNSET_OP_DELETE)),
             self.rule("output", &answers.concat()),
         ])
     }
 
-    /// Deletes the table, if it exists.
+    /// Deletes the nftables table that corrects the source address of UDP replies. Does nothing if the table does not exist.
     ///
     /// # Errors
     /// The kernel does not allow the change.
-    pub fn leave_alone(self) -> io::Result<()> {
+    pub fn uninstall(self) -> io::Result<()> {
         match self.exists() {
-            Ok(true) => commit(vec![self.request(DELETE_TABLE, 0, &[])]),
+            Ok(true) => commit(vec![self.request(NFT_MSG_DELTABLE, 0, &[])]),
             _ => Ok(()),
         }
     }
 
     fn exists(self) -> io::Result<bool> {
-        match Kernel::open(NETFILTER)?.ask([self.request(GET_TABLE, NLM_F_ACK, &[])], |_| {}) {
+        match Kernel::open(NETFILTER)?.ask([self.request(NFT_MSG_GETTABLE, NLM_F_ACK, &[])], |_| {})
+        {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             answer => answer.map(|()| true),
         }
     }
 
-    /// In every kind of request, the first attribute names the table. `nft` can read no name with a colon.
+    /// Builds an nftables request of the type `kind` for this address's table. Every type of request has the table's name as its first
+    /// attribute. The colons of an IPv6 address become underscores in that name, because `nft` cannot parse a name with a colon.
     fn request(self, kind: u8, flags: u16, attributes: &[Vec<u8>]) -> Request {
         let table = text(1, &format!("systole-{}", self.0).replace(':', "_"));
-        let body = to_netfilter(netlink::family(self.0), &[&[table], attributes].concat());
-        (u16::from_be_bytes([SUBSYSTEM, kind]), flags, body)
+        let body =
+            build_netfilter_payload(netlink::family(self.0), &[&[table], attributes].concat());
+        (
+            u16::from_be_bytes([NFNL_SUBSYS_NFTABLES, kind]),
+            flags,
+            body,
+        )
     }
 
     fn set(self) -> Request {
         let [name, flags, key_type, key_length, description, id, timeout] = [2, 3, 4, 5, 9, 10, 11];
         let (has_timeout, is_dynamic, size) = (0x10, 0x20, 1);
-        // By these numbers, `nft` shows an address and two ports.
+        // These are the ids that the program `nft` has for its data types: IPv4 address (7), IPv6 address (8) and port (13). With them,
+        // `nft list` can print the set's keys as an address and two ports.
         let (address_type, port_type) = (if self.0.is_ipv4() { 7 } else { 8 }, 13);
         let attributes = [
             text(name, SET),
             number(flags, has_timeout | is_dynamic),
             number(key_type, address_type << 12 | port_type << 6 | port_type),
             number(key_length, self.length() + 8),
-            nested(description, &[number(size, MOST_SOCKETS)]),
+            nested(description, &[number(size, MAX_TRACKED_CLIENT_SOCKETS)]),
             number(id, 1),
             attribute(timeout, &TIMEOUT_MS.to_be_bytes()),
         ];
-        self.request(NEW_SET, NLM_F_CREATE, &attributes)
+        self.request(NFT_MSG_NEWSET, NLM_F_CREATE, &attributes)
     }
 
     fn chain(self, own_name: &str, own_type: &str, hook_number: u32, priority: i32) -> Request {
@@ -150,40 +162,65 @@ impl UdpAnswers {
             nested(hook, &place),
             text(kind, own_type),
         ];
-        self.request(NEW_CHAIN, NLM_F_CREATE, &attributes)
+        self.request(NFT_MSG_NEWCHAIN, NLM_F_CREATE, &attributes)
     }
 
     fn rule(self, chain_name: &str, all: &[Vec<u8>]) -> Request {
         let [chain, expressions] = [2, 4];
         let attributes = [text(chain, chain_name), nested(expressions, all)];
-        self.request(NEW_RULE, NLM_F_CREATE | NLM_F_APPEND, &attributes)
+        self.request(NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND, &attributes)
     }
 
-    /// Matches UDP, and compares one of its ends with the address.
-    fn is_udp_with(self, end: End, comparison: u32) -> Vec<Vec<u8>> {
+    /// Returns the nftables expressions that match a UDP datagram whose source or destination address (`end`) equals the virtual address,
+    /// or differs from it, depending on `comparison`.
+    fn match_udp_address_expressions(self, end: End, comparison: u32) -> Vec<Vec<u8>> {
         let ([register, key], transport_protocol) = ([1, 2], 16);
         vec![
             expression(
                 "meta",
-                &[number(register, REGISTER), number(key, transport_protocol)],
+                &[
+                    number(register, NFT_REG32_00),
+                    number(key, transport_protocol),
+                ],
             ),
-            compare(EQUAL, &[UDP]),
-            load(REGISTER, NETWORK_HEADER, self.offset(end), self.length()),
+            compare(NFT_CMP_EQ, &[UDP]),
+            load(
+                NFT_REG32_00,
+                NFT_PAYLOAD_NETWORK_HEADER,
+                self.offset(end),
+                self.length(),
+            ),
             compare(comparison, &self.bytes()),
         ]
     }
 
-    /// Loads the client's address, the client's port and the server's port.
+    /// Returns the nftables expressions that load the key for the set of clients into registers: the client's address, the client's port
+    /// and the server's port. The arguments say which end of the datagram is the client and which is the server.
     fn load_key(self, client: End, server: End) -> Vec<Vec<u8>> {
-        let after_address = REGISTER + self.length() / 4;
+        let after_address = NFT_REG32_00 + self.length() / 4;
         vec![
-            load(REGISTER, NETWORK_HEADER, self.offset(client), self.length()),
-            load(after_address, TRANSPORT_HEADER, client as u32 * 2, 2),
-            load(after_address + 1, TRANSPORT_HEADER, server as u32 * 2, 2),
+            load(
+                NFT_REG32_00,
+                NFT_PAYLOAD_NETWORK_HEADER,
+                self.offset(client),
+                self.length(),
+            ),
+            load(
+                after_address,
+                NFT_PAYLOAD_TRANSPORT_HEADER,
+                client as u32 * 2,
+                2,
+            ),
+            load(
+                after_address + 1,
+                NFT_PAYLOAD_TRANSPORT_HEADER,
+                server as u32 * 2,
+                2,
+            ),
         ]
     }
 
-    fn set_source(self) -> Vec<Vec<u8>> {
+    fn rewrite_source_address_expressions(self) -> Vec<Vec<u8>> {
         let [
             base,
             offset,
@@ -193,25 +230,26 @@ impl UdpAnswers {
             checksum_offset,
             checksum_flags,
         ] = [2, 3, 4, 5, 6, 7, 8];
-        // Only the header of IPv4 has a checksum. That of UDP covers the source in both families.
+        // Changing the source address invalidates checksums, so the kernel is told to update them. Only IPv4 has a checksum in its IP
+        // header, at offset 10. The UDP checksum covers the source address in both IPv4 and IPv6.
         let (has_checksum, covers_source) = (u32::from(self.0.is_ipv4()), 1);
         let writing = [
-            number(base, NETWORK_HEADER),
+            number(base, NFT_PAYLOAD_NETWORK_HEADER),
             number(offset, self.offset(End::Source)),
             number(length, self.length()),
-            number(register, REGISTER),
+            number(register, NFT_REG32_00),
             number(checksum_type, has_checksum),
             number(checksum_offset, has_checksum * 10),
             number(checksum_flags, covers_source),
         ];
-        let loading = [number(1, REGISTER), value(2, &self.bytes())];
+        let loading = [number(1, NFT_REG32_00), value(2, &self.bytes())];
         vec![
             expression("immediate", &loading),
             expression("payload", &writing),
         ]
     }
 
-    /// Where the IP header has the address of this end.
+    /// Returns the byte offset of the source or destination address in the IPv4 or IPv6 header.
     fn offset(self, end: End) -> u32 {
         let source = if self.0.is_ipv4() { 12 } else { 8 };
         source + end as u32 * self.length()
@@ -229,13 +267,18 @@ impl UdpAnswers {
     }
 }
 
-/// Makes all these changes, or none.
+/// Sends these nftables requests to the kernel as one batch. The kernel applies either all of them or none.
 fn commit(mut changes: Vec<Request>) -> io::Result<()> {
     if let Some((_, flags, _)) = changes.last_mut() {
         *flags |= NLM_F_ACK;
     }
-    let mark = |kind| vec![(kind, 0, vec![0, 0, 0, SUBSYSTEM])];
-    let batch = [mark(BATCH_BEGIN), changes, mark(BATCH_END)].concat();
+    let mark = |kind| vec![(kind, 0, vec![0, 0, 0, NFNL_SUBSYS_NFTABLES])];
+    let batch = [
+        mark(NFNL_MSG_BATCH_BEGIN),
+        changes,
+        mark(NFNL_MSG_BATCH_END),
+    ]
+    .concat();
     Kernel::open(NETFILTER)?.ask(batch, |_| {})
 }
 
@@ -255,28 +298,28 @@ fn load(register: u32, header: u32, offset: u32, length: u32) -> Vec<u8> {
 fn compare(comparison: u32, bytes: &[u8]) -> Vec<u8> {
     let [register, operation, data] = [1, 2, 3];
     let attributes = [
-        number(register, REGISTER),
+        number(register, NFT_REG32_00),
         number(operation, comparison),
         value(data, bytes),
     ];
     expression("cmp", &attributes)
 }
 
-fn change_set(change: u32) -> Vec<u8> {
+fn modify_client_set_expression(change: u32) -> Vec<u8> {
     let [set, operation, key] = [1, 3, 4];
     expression(
         "dynset",
         &[
             text(set, SET),
             number(operation, change),
-            number(key, REGISTER),
+            number(key, NFT_REG32_00),
         ],
     )
 }
 
-fn is_in_set() -> Vec<u8> {
+fn client_set_lookup_expression() -> Vec<u8> {
     let [set, key] = [1, 2];
-    expression("lookup", &[text(set, SET), number(key, REGISTER)])
+    expression("lookup", &[text(set, SET), number(key, NFT_REG32_00)])
 }
 
 fn value(kind: u16, bytes: &[u8]) -> Vec<u8> {

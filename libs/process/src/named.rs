@@ -1,9 +1,10 @@
-//! Finds the processes of this machine by their names. Those of its containers are listed in `/proc` too, and do not count.
+//! Finds this host's processes by name. Processes that run in containers are ignored, although `/proc` lists them too.
 
 use crate::procfs;
 use std::{fs, os::unix::fs::MetadataExt as _};
 
-/// Returns the id and the name of each living process that has one of these names. The kernel keeps 15 bytes of a name.
+/// Returns the pid and the name of each live process, outside containers, that has one of these names. The kernel truncates process names
+/// to 15 bytes, so a longer name never matches.
 #[must_use]
 pub fn named<'n>(names: &[&'n str]) -> Vec<(i32, &'n str)> {
     let living = procfs::all().into_iter().filter(|it| !it.is_dead());
@@ -15,7 +16,8 @@ pub fn named<'n>(names: &[&'n str]) -> Vec<(i32, &'n str)> {
     found.collect()
 }
 
-/// Whether a process has another namespace of process ids or another root directory. What this user may not read shows no difference.
+/// Returns whether a process is in a different PID namespace than this process, or has a different root directory (as in a chroot). If this
+/// user may not read one of those properties, that property is assumed to be the same.
 fn is_in_container(pid: &str) -> bool {
     let depth = |pid: &str| {
         let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;

@@ -55,7 +55,8 @@ pub struct Observer {
     /// The node that each fencing pause is for.
     pauses: BTreeMap<String, Option<String>>,
     disk: Option<String>,
-    /// The nodes whose resources were taken over without a proof. Their next admission is a return, and no start.
+    /// The lost nodes whose resources were taken over without proof that the node was down. Such a node may have been running all along, so
+    /// no `Joined` event is recorded when it is next admitted to the cluster.
     taken_over: BTreeSet<NodeName>,
 }
 

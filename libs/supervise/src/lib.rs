@@ -168,7 +168,7 @@ async fn supervise(
                     if matches!(request, SignalRequest::End) {
                         break;
                     }
-                    // A node can leave only with its daemons, because they stop its resources.
+                    // Start the daemons again even if the request is to leave the cluster, because leaving needs them to stop the node's resources.
                     daemons = start_daemons();
                     stand_ins.start();
                     request
@@ -242,7 +242,8 @@ fn crash(deed: Deed, daemons: &[Keeper], config: &Config) {
     }
 }
 
-/// Waits until the other nodes have had to act on the crash. Returns the request that ends the wait.
+/// After a crash that was simulated by killing the process `corosync`, waits long enough for the other nodes to treat this node as lost. A
+/// signal ends the wait early, and its request is returned. Otherwise the result is `SignalRequest::Again`.
 async fn stay_down(config: &Config, signals: &mut Signals) -> SignalRequest {
     let (grace_ms, turn_ms) = (
         config.timing.daemon_grace_ms,

@@ -1,11 +1,12 @@
-//! Remembers that this node has yet to leave its cluster, so that nobody takes a killed daemon for one that has stopped its resources.
+//! Keeps a marker file from the start of crmd until the node has left the cluster cleanly. If crmd is gone but the file exists, crmd was
+//! killed or has crashed, and the node's resources may still be running.
 //!
-//! The mark is in the run directory, because a reboot ends the resources too.
+//! The file is in the run directory, so a reboot removes it. That is correct, because a reboot also stops the resources.
 
 use crate::config::Paths;
 use std::{fs, path::PathBuf};
 
-/// Records that crmd has started.
+/// Creates the marker file that says that crmd has started, and that this node has not yet left the cluster cleanly.
 ///
 /// # Errors
 /// The mark cannot be written.
@@ -13,12 +14,13 @@ pub fn record(paths: &Paths) -> std::io::Result<()> {
     fs::write(mark(paths), b"")
 }
 
-/// Records that the node has left.
+/// Deletes the marker file that crmd created at its start, to record that this node has left the cluster cleanly.
 pub fn clear(paths: &Paths) {
     let _ = fs::remove_file(mark(paths));
 }
 
-/// Whether crmd has run since the boot, and the node has not left since.
+/// Returns whether crmd has started since the last boot, and this node has not left the cluster cleanly since then. If so, resources may
+/// still be running here.
 #[must_use]
 pub fn is_recorded(paths: &Paths) -> bool {
     mark(paths).exists()

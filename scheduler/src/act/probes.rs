@@ -101,7 +101,7 @@ fn primitive(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
     if !c.options.probes || !wanted(c, rsc, node) {
         return false;
     }
-    if secrets::waits_until_enabled(c, rsc, node) || guest_settles_it(c, rsc, node) {
+    if secrets::must_defer_probe_until_enabled(c, rsc, node) || guest_settles_it(c, rsc, node) {
         return false;
     }
     let act = actions::action(c, rsc, Task::Monitor, 0, Some(node), false);

@@ -168,7 +168,7 @@ fn inactive(c: &mut Cluster, rsc: RscIx, node: Option<NodeIx>, op: &OpDef) {
             continue;
         }
         let optional = existing(c, rsc, op, other).is_some();
-        if !optional && secrets::forbid_monitor(c, rsc, other) {
+        if !optional && secrets::must_skip_stopped_role_monitor(c, rsc, other) {
             continue;
         }
         let mon = actions::action(c, rsc, Task::Monitor, op.interval_ms, Some(other), optional);

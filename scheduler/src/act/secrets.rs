@@ -1,7 +1,8 @@
-//! Keeps operations that would only look for a resource off a remote node that has no other use for its secrets (safety.md, 44).
+//! Suppresses probes and monitors on a remote node if they would be the only reason to send a resource's secrets to that node (safety.md, 44).
 //!
-//! Tools delete a resource in steps: they disable it, delete its constraints, and then delete it. So a disabled resource may have
-//! lost the ban that kept its password from a remote node. It starts nowhere, so its probe can wait until it is enabled.
+//! Tools delete a resource in steps: they disable it, delete its constraints, and then delete the resource. So a disabled resource may have
+//! lost the ban that kept its password away from a remote node. A disabled resource starts nowhere, so its probe can wait until it is
+//! enabled again.
 
 use std::collections::BTreeMap;
 
@@ -13,22 +14,25 @@ use crate::{
     model::{Cluster, NodeIx, Role, RscIx},
 };
 
-/// Whether a primitive is not looked for on a remote node until it is enabled.
-pub(crate) fn waits_until_enabled(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
+/// Returns whether the probe of a primitive on a remote node must wait until the primitive is enabled. That is so if the primitive is
+/// disabled (`target-role=Stopped`), and the probe would send one of its secrets to that node.
+pub(crate) fn must_defer_probe_until_enabled(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
     let r = &c.rscs[rsc];
     let is_disabled = r.traits.has_target_role
         && resource::TARGET_ROLE.text(&r.meta).and_then(Role::parse) == Some(Role::Stopped);
-    is_disabled && would_be_disclosed(c, rsc, node)
+    is_disabled && would_disclose_secret_to_remote_node(c, rsc, node)
 }
 
-/// Whether the monitor of a stopped primitive must not begin on a remote node, because a probe must not run there either.
-pub(crate) fn forbid_monitor(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
-    waits_until_enabled(c, rsc, node)
-        || !probes::is_permitted(c, rsc, node) && would_be_disclosed(c, rsc, node)
+/// Returns whether a recurring monitor for the role Stopped must not be started on a remote node. That is so if the monitor would send a
+/// secret to the node, and the primitive is disabled or may not be probed there.
+pub(crate) fn must_skip_stopped_role_monitor(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
+    must_defer_probe_until_enabled(c, rsc, node)
+        || !probes::is_permitted(c, rsc, node) && would_disclose_secret_to_remote_node(c, rsc, node)
 }
 
-/// Whether an operation would give a secret to a remote node on which the primitive is not active.
-fn would_be_disclosed(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
+/// Returns whether running an operation of the primitive on `node` would disclose a secret. That is so if the node is a remote node, the
+/// primitive is not already active there, and the primitive or one of its operations has a secret.
+fn would_disclose_secret_to_remote_node(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
     let r = &c.rscs[rsc];
     let is_active = r.running_on.contains(&node) || r.pending_node == Some(node);
     if !c.is_remote_node(node) || is_active {

@@ -13,7 +13,7 @@ use cib::Element;
 use crate::{
     act::{
         probes,
-        secrets::{of_operations, waits_until_enabled},
+        secrets::{must_defer_probe_until_enabled, of_operations},
     },
     ledger::params,
     model::{Cluster, Kind, NodeIx, RscIx},
@@ -86,7 +86,7 @@ fn may_go(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
     }
     let is_probed = c.options.probes && c.nodes[node].probes && probes::is_permitted(c, rsc, node);
     let may_run = r.allowed.get(node).is_some() && !is_banned(c, rsc, node);
-    (is_probed || may_run) && !waits_until_enabled(c, rsc, node)
+    (is_probed || may_run) && !must_defer_probe_until_enabled(c, rsc, node)
 }
 
 /// Whether a ban holds for a resource, for what contains it, or for a member of its group that it has to run beside.

@@ -182,8 +182,9 @@ const DISABLED: &str = r#"<meta_attributes id="meta"><nvpair id="role" name="tar
 const WATCHED: &str =
     r#"<operations><op id="op" name="monitor" interval="9s" role="Stopped"/></operations>"#;
 
-/// The operations that a decision has x run for the resource r, or for an instance of it.
-fn operations_on_x(document: &Element) -> Vec<String> {
+/// Runs the scheduler, and returns the keys of the operations that it plans on the remote node `x` for the resource `r`. The numbers of
+/// clone instances are removed from the keys.
+fn operations_scheduled_on_node_x(document: &Element) -> Vec<String> {
     let graph = scheduler::schedule(document, NOW_S).graph;
     let actions = graph.synapses.iter().flat_map(|it| &it.actions);
     let there = actions.filter(|it| it.node.as_deref() == Some("x") && it.key.starts_with('r'));
@@ -205,7 +206,7 @@ fn a_disabled_resource_that_has_lost_its_ban_gives_no_password() {
         assert_eq!(passwords(&document("", &resources, "")), "", "{resources}");
         let enabled = document("", &resources.replace(DISABLED, ""), "");
         assert_eq!(passwords(&enabled), "own");
-        let operations = operations_on_x(&enabled).join(" ");
+        let operations = operations_scheduled_on_node_x(&enabled).join(" ");
         assert!(operations.contains("r_monitor_0"), "{operations}");
     }
 }
@@ -213,7 +214,7 @@ fn a_disabled_resource_that_has_lost_its_ban_gives_no_password() {
 #[test]
 fn a_disabled_resource_without_a_secret_is_still_probed() {
     let document = document("", &primitive("r", DISABLED), "");
-    assert_eq!(operations_on_x(&document), ["r_monitor_0"]);
+    assert_eq!(operations_scheduled_on_node_x(&document), ["r_monitor_0"]);
 }
 
 #[test]
@@ -228,7 +229,7 @@ fn a_disabled_resource_that_is_active_on_a_remote_node_is_stopped_with_its_passw
         .unwrap()
         .push(Element::parse(history).unwrap());
     assert_eq!(passwords(&document), "own");
-    assert_eq!(operations_on_x(&document), ["r_stop_0"]);
+    assert_eq!(operations_scheduled_on_node_x(&document), ["r_stop_0"]);
 }
 
 #[test]

@@ -397,7 +397,9 @@ fn lasting_options(source: &mut Source, operation: &Operation) -> Vec<Kept> {
             Replace | Erase | Delete | DeleteAll | Patch
         );
     let old = may_drop_options.then(|| source.document().ok()).flatten();
-    old.map_or_else(Vec::new, |old| lasting::kept_by(operation, &old))
+    old.map_or_else(Vec::new, |old| {
+        lasting::options_kept_despite(operation, &old)
+    })
 }
 
 /// Writes these options back if they are missing, because a coordinator of release 0.6.0 or earlier does not keep them.

@@ -453,5 +453,5 @@ fn kept(source: &Source, before: &Element, place: &Place, deleted: &Attribute) -
     }
     let pair = Element::new("nvpair").with_attr("id", &deleted.id);
     let deletion = Operation::new(Action::Delete, Some(pair)).in_section("crm_config");
-    lasting::kept_by(&deletion, before).pop()
+    lasting::options_kept_despite(&deletion, before).pop()
 }

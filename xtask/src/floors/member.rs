@@ -1,13 +1,15 @@
-//! The layers inside `member/` of crmd-core, and the size of the two types that most of its code can reach.
+//! Checks two rules for the architecture of crmd-core. A module under `member/` must not import from a higher layer. And the types `Facts`
+//! and `Lead`, which most of the crate can access, must not gain methods.
 //!
-//! Neither the exceptions nor the limits may grow. A new part gets a narrow view, and keeps its state to itself.
+//! Do not add exceptions or raise the limits. Instead, pass new code only the data that it needs (see `member/facts/views.rs`), and keep
+//! its state in a type of its own.
 
 use super::{Sources, first_tree, without_comments};
 use crate::tally::Tally;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The files and folders directly under `member/`, lowest first.
-const LAYERS: [&str; 19] = [
+/// The modules directly under crmd-core's `member/`, from the lowest layer to the highest. A module may import only from those before it.
+const MODULE_LAYERS_LOWEST_FIRST: [&str; 19] = [
     "identity",
     "findings",
     "outbox",
@@ -29,28 +31,31 @@ const LAYERS: [&str; 19] = [
     "fixture",
 ];
 
-/// The imports that run upwards all the same. The array's type fixes their number.
-const EXCEPTIONS: [(&str, &str); 5] = [
-    // The replicated state holds what fencing has logged, in the types that fencing defines.
+/// The imports that are allowed although they go from a lower layer to a higher one, as pairs of the importing and the imported module. The
+/// array's length is part of its type, so nobody adds an exception unnoticed.
+const ALLOWED_UPWARD_IMPORTS: [(&str, &str); 5] = [
+    // The replicated state in `log` stores the fencing history, using types that the module `fencing` defines.
     ("log", "fencing"),
-    // It holds the generations and the takeovers in the same way.
+    // The replicated state in `log` also stores the generations and the takeovers, using types that the module `view_change` defines.
     ("log", "view_change"),
-    // A hold that a node carries into another generation is delivered only with a quorum, and the quorum's rules wait for holds.
+    // These two modules need each other: `holds` delivers a hold from an earlier generation only when there is a quorum, and the rules in
+    // `quorum` wait for holds.
     ("holds", "quorum"),
-    // The executor collects its finished operations in the forms that alerts and metrics define.
+    // The executor in `cycle` collects finished operations for alerts and metrics, using types that the module `reports` defines.
     ("cycle", "reports"),
-    // The facts hold the state for a recovery without fencing, because the quorum depends on it.
+    // `Facts` contains the state of a recovery without fencing, whose type the module `isolation` defines, because the quorum depends on that state.
     ("facts", "isolation"),
 ];
 
-/// The most methods that each of these types may have. Lower a limit when its type has shrunk.
-const MOST_METHODS: [(&str, usize); 2] = [("Facts", 120), ("Lead", 205)];
+/// The maximum number of methods for each of these types of crmd-core. Lower a limit whenever its type loses methods.
+const MAX_METHODS_PER_TYPE: [(&str, usize); 2] = [("Facts", 120), ("Lead", 205)];
 
-/// A path from the root of the crate.
-type ItemPath = Vec<String>;
+/// The path of a Rust item from the root of its crate, as a list of segments such as `["member", "quorum", "chosen"]`.
+type RustPathSegments = Vec<String>;
 
 pub(super) fn check(sources: &Sources, tally: &mut Tally) {
-    let listed = BTreeSet::from(EXCEPTIONS.map(|(from, to)| (from.to_owned(), to.to_owned())));
+    let listed =
+        BTreeSet::from(ALLOWED_UPWARD_IMPORTS.map(|(from, to)| (from.to_owned(), to.to_owned())));
     let found = upward(sources);
     for (from, to) in found.difference(&listed) {
         println!("       member/{from} uses member/{to}, which is in a higher layer or in none");
@@ -59,27 +64,34 @@ pub(super) fn check(sources: &Sources, tally: &mut Tally) {
         println!("       member/{from} no longer uses member/{to}: remove that exception");
     }
     tally.claim("crmd/core keeps the layers of member/", found == listed);
-    for (name, most) in MOST_METHODS {
-        let count = methods_of(name, sources);
+    for (name, most) in MAX_METHODS_PER_TYPE {
+        let count = count_inherent_methods(name, sources);
         let claim = format!("{name} has {count} methods, of at most {most}");
         tally.claim(&claim, (1..=most).contains(&count));
     }
 }
 
-/// Returns each pair of layers of which the first imports from the second, although the second is not lower. Tests do not count.
+/// Returns the imports under `member/` that break the order of layers, as pairs of the importing and the imported module. A module that is
+/// not listed as a layer breaks the order too. Test code is ignored.
 fn upward(sources: &Sources) -> BTreeSet<(String, String)> {
-    let height = |name: &str| LAYERS.iter().position(|layer| *layer == name);
-    let names = short_names(sources);
+    let height = |name: &str| {
+        MODULE_LAYERS_LOWEST_FIRST
+            .iter()
+            .position(|layer| *layer == name)
+    };
+    let names = collect_import_aliases(sources);
     let mut found = BTreeSet::new();
     for (file, text) in sources.iter().filter(|(it, _)| !it.ends_with("tests.rs")) {
         let module = Vec::from_iter(file.trim_end_matches(".rs").split('/').map(str::to_owned));
-        let Some(own) = layer_of(&module) else {
+        let Some(own) = layer_name_of_path(&module) else {
             continue;
         };
-        for path in used_in(&module, text) {
+        for path in crate_paths_used_by_module(&module, text) {
             let path = resolved(path, &names);
-            // `Local` holds every part, so only the layers above `facts` may use it.
-            let other = layer_of(&path).map(|it| if it == "Local" { "isolation" } else { it });
+            // The struct `Local` contains the state of all layers. It is treated as part of `isolation`, the layer just above `facts`, so
+            // that `facts` and the layers below cannot import it.
+            let other =
+                layer_name_of_path(&path).map(|it| if it == "Local" { "isolation" } else { it });
             let is_lower = |other| height(other).zip(height(own)).is_some_and(|(a, b)| a <= b);
             if let Some(other) = other.filter(|other| !is_lower(other)) {
                 found.insert((own.to_owned(), other.to_owned()));
@@ -89,21 +101,22 @@ fn upward(sources: &Sources) -> BTreeSet<(String, String)> {
     found
 }
 
-fn layer_of(path: &[String]) -> Option<&str> {
+fn layer_name_of_path(path: &[String]) -> Option<&str> {
     match path {
         [first, layer, ..] if first == "member" => Some(layer),
         _ => None,
     }
 }
 
-/// Returns the short paths that `lib.rs` and `member.rs` provide, each with the path that it stands for.
-fn short_names(sources: &Sources) -> BTreeMap<ItemPath, ItemPath> {
+/// Returns the aliases that the `use` statements in `lib.rs` and `member.rs` create. Each key is the path of an alias, and its value is the
+/// full path of the item.
+fn collect_import_aliases(sources: &Sources) -> BTreeMap<RustPathSegments, RustPathSegments> {
     let mut names = BTreeMap::new();
     for (file, module) in [("lib.rs", vec![]), ("member.rs", vec!["member".to_owned()])] {
         let text = sources.get(file).map(|text| without_comments(text));
         for statement in text.unwrap_or_default().split("use ").skip(1) {
             let tree = statement.split(';').next().unwrap_or_default();
-            for path in paths_of(tree) {
+            for path in expand_use_tree(tree) {
                 let short = [&module[..], &path[path.len() - 1..]].concat();
                 names.insert(short, [&module[..], &path[..]].concat());
             }
@@ -112,7 +125,10 @@ fn short_names(sources: &Sources) -> BTreeMap<ItemPath, ItemPath> {
     names
 }
 
-fn resolved(mut path: ItemPath, names: &BTreeMap<ItemPath, ItemPath>) -> ItemPath {
+fn resolved(
+    mut path: RustPathSegments,
+    names: &BTreeMap<RustPathSegments, RustPathSegments>,
+) -> RustPathSegments {
     for length in [1, 2] {
         if let Some(long) = path.get(..length).and_then(|short| names.get(short)) {
             path = [&long[..], &path[length..]].concat();
@@ -121,8 +137,9 @@ fn resolved(mut path: ItemPath, names: &BTreeMap<ItemPath, ItemPath>) -> ItemPat
     path
 }
 
-/// Returns what a module uses through `crate::` and `super::`.
-fn used_in(module: &[String], text: &str) -> Vec<ItemPath> {
+/// Returns the items that the source `text` of `module` refers to through `crate::` or `super::`, as paths from the crate's root. Comments
+/// and the test module are ignored.
+fn crate_paths_used_by_module(module: &[String], text: &str) -> Vec<RustPathSegments> {
     let code = without_comments(text.split("\nmod tests {").next().unwrap_or(text));
     let starts = ["crate::", "super::"].map(|word| code.match_indices(word));
     let starts = starts.into_iter().flatten().map(|(at, _)| at);
@@ -136,7 +153,7 @@ fn used_in(module: &[String], text: &str) -> Vec<ItemPath> {
         } else {
             ""
         };
-        for path in paths_of(&format!("{plain}{braces}")) {
+        for path in expand_use_tree(&format!("{plain}{braces}")) {
             let ups = path.iter().take_while(|it| *it == "super").count();
             used.push(match ups {
                 0 => path[1..].to_vec(),
@@ -147,8 +164,8 @@ fn used_in(module: &[String], text: &str) -> Vec<ItemPath> {
     used
 }
 
-/// Returns every path in a tree of imports.
-fn paths_of(tree: &str) -> Vec<ItemPath> {
+/// Expands the tree of a `use` statement into its separate paths. For example, `a::{b, c::d}` gives `a::b` and `a::c::d`.
+fn expand_use_tree(tree: &str) -> Vec<RustPathSegments> {
     let (before, inside) = tree.split_once('{').unwrap_or((tree, ""));
     let words = before
         .split("::")
@@ -157,14 +174,15 @@ fn paths_of(tree: &str) -> Vec<ItemPath> {
     let Some(inside) = inside.trim_end().strip_suffix('}') else {
         return vec![prefix];
     };
-    let branches = super::branches(inside).flat_map(paths_of);
+    let branches = super::branches(inside).flat_map(expand_use_tree);
     branches
         .map(|rest| [&prefix[..], &rest[..]].concat())
         .collect()
 }
 
-/// Counts the methods in the type's own `impl` blocks, as rustfmt lays those out.
-fn methods_of(name: &str, sources: &Sources) -> usize {
+/// Counts the functions in the inherent `impl` blocks of the type `name`. Trait implementations do not count. The search is textual, and
+/// relies on rustfmt's indentation.
+fn count_inherent_methods(name: &str, sources: &Sources) -> usize {
     let (mut is_inside, mut count) = (false, 0);
     for line in sources.values().flat_map(|text| text.lines()) {
         if line.starts_with("impl") {
@@ -185,7 +203,7 @@ mod tests {
     use super::*;
     use crate::run;
 
-    fn real_sources_with(file: &str, text: &str) -> Sources {
+    fn crmd_core_sources_with_extra_file(file: &str, text: &str) -> Sources {
         let mut sources = super::super::sources(&run::root().join("crmd/core/src"));
         sources.insert(file.to_owned(), text.to_owned());
         sources
@@ -193,7 +211,10 @@ mod tests {
 
     #[test]
     fn an_import_from_a_higher_layer_is_found_however_it_is_written() {
-        let before = upward(&real_sources_with("member/peers/new.rs", ""));
+        let before = upward(&crmd_core_sources_with_extra_file(
+            "member/peers/new.rs",
+            "",
+        ));
         for (text, layer) in [
             ("use crate::member::{Outbox, Facts};", "facts"),
             (
@@ -204,7 +225,10 @@ mod tests {
             ("fn f() { crate::member::quorum::chosen() }", "quorum"),
             ("use crate::member::Local;", "isolation"),
         ] {
-            let after = upward(&real_sources_with("member/peers/new.rs", text));
+            let after = upward(&crmd_core_sources_with_extra_file(
+                "member/peers/new.rs",
+                text,
+            ));
             let expected = ("peers".to_owned(), layer.to_owned());
             assert_eq!(Vec::from_iter(&after - &before), [expected], "{text}");
         }
@@ -212,7 +236,12 @@ mod tests {
 
     #[test]
     fn a_new_method_is_counted() {
-        let count = |text| methods_of("Lead", &real_sources_with("lead/new.rs", text));
+        let count = |text| {
+            count_inherent_methods(
+                "Lead",
+                &crmd_core_sources_with_extra_file("lead/new.rs", text),
+            )
+        };
         let text = "impl Lead<'_> {\n    pub(crate) fn new(&self) {\n        fn inner() {}\n    }\n}\nimpl Other {\n    fn more() {}\n}";
         assert_eq!(count(text), count("") + 1);
     }

@@ -8,7 +8,7 @@ use super::compat;
 use crate::{level::Level, v2::Response};
 use cib::{
     Element,
-    remote::{HIDDEN, SecretFile},
+    remote::{HIDDEN, SecretFileParameter},
     secrets::{Secret, is_guarded, leads_to_file, must_hide},
 };
 use scheduler::view::Reach;
@@ -105,10 +105,10 @@ impl Disclosure {
         let files = files.flat_map(|(resource, files)| {
             files
                 .into_iter()
-                .map(move |(name, value)| SecretFile::new(resource, name, value))
+                .map(move |(name, value)| SecretFileParameter::new(resource, name, value))
         });
         let status = excerpt.child_or_insert("status");
-        status.push(SecretFile::complete_list(files));
+        status.push(SecretFileParameter::build_complete_list_element(files));
     }
 
     fn resources(&self, node: &str) -> impl Iterator<Item = (&String, &Values)> + use<'_> {
@@ -132,7 +132,7 @@ impl Disclosure {
         let mut hidden = self
             .resources(node)
             .filter(|(_, values)| values.iter().any(|it| it.1 == HIDDEN));
-        SecretFile::are_all_in(briefing)
+        SecretFileParameter::cib_has_complete_list(briefing)
             || hidden.all(|(id, _)| compat::briefing::mentions(briefing, id))
     }
 }

@@ -37,11 +37,12 @@ impl Watchdog {
         u64::from(self.timeout_s) * 1_000
     }
 
-    /// Checks, without opening the device, that it keeps counting when this machine is paused, or else is allowed not to.
+    /// Checks that the watchdog is a character device on a physical machine, or that `allow_virtual` is set. A virtual machine's
+    /// watchdog is unsafe, because it stops counting while the machine is paused. This does not open the device, which would arm it.
     ///
     /// # Errors
-    /// It needs `allow_virtual`. The text says why.
-    pub fn check_hardware(&self) -> Result<(), String> {
+    /// The watchdog may only be used with `allow_virtual`, which is not set. The message says why.
+    pub fn reject_virtual_device_unless_allowed(&self) -> Result<(), String> {
         match self
             .device
             .metadata()
@@ -55,7 +56,8 @@ impl Watchdog {
         }
     }
 
-    /// Checks that a watchdog with this weakness may be used.
+    /// Checks that the setting `allow_virtual` permits an unreliable watchdog. `weakness` says what makes the watchdog unreliable, and
+    /// starts the error message.
     ///
     /// # Errors
     /// `allow_virtual` is not set.

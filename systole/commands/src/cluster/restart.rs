@@ -111,7 +111,7 @@ async fn keeps_watchdog(config: &Config) -> Result<(), Failure> {
     let runs = members.any(|m| *m.node == *config.node.name && m.watchdog_ms.is_some());
     match &config.watchdog {
         _ if !runs => Ok(()),
-        Some(watchdog) => watchdog.check_hardware().map_err(|weakness| {
+        Some(watchdog) => watchdog.reject_virtual_device_unless_allowed().map_err(|weakness| {
             let device = watchdog.device.display();
             format!(
                 "nothing was restarted, because the new daemons do not accept the watchdog {device}: {weakness}. To give it up instead, \

@@ -4,7 +4,7 @@ use super::machine::{self, Unit};
 use crate::{configuration as config, tasks};
 use cib::Element;
 use client::{agents, source::Source};
-use ocf_agents::check::fitting_check;
+use ocf_agents::check::suggest_check_for_server;
 use proto::tasks::{Inventory, task::Kind};
 use std::fs;
 
@@ -38,12 +38,12 @@ pub(super) fn answer(question: &Element) -> Option<String> {
     let (resource, agent) = (question.attr(RESOURCE)?, question.attr(AGENT)?);
     let ip = question.attr(ADDRESS).and_then(|it| it.parse().ok());
     match config::agent_parts(agent) {
-        ("ocf", _, kind) => fitting_check(|pid| is_started_by(pid, resource, kind), ip),
+        ("ocf", _, kind) => suggest_check_for_server(|pid| is_started_by(pid, resource, kind), ip),
         (_, _, name) => {
             let unit = Unit::of(&agents::runner().config().systemctl, name)?;
             let units = ["Id", "ConsistsOf"].map(|it| unit.names(it)).concat();
             let is_member = |pid| machine::unit_of(pid).is_some_and(|it| units.contains(&it));
-            fitting_check(is_member, ip)
+            suggest_check_for_server(is_member, ip)
         }
     }
 }

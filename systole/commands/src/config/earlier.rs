@@ -4,7 +4,7 @@ use super::change::{self, Change, Consent, Origin, Reach};
 use crate::{compare::survey, report::Report};
 use cib::{
     Element, Version, lasting, marks,
-    options::{Lasts, cluster::HOLD_FEATURE_LEVEL},
+    options::{OptionPersistence, cluster::HOLD_FEATURE_LEVEL},
     store::{Finding, Store},
 };
 use clap::Args;
@@ -100,7 +100,8 @@ impl Rollback {
 fn is_hold_last_change(earlier: &[&Element], present: &Element, target: &Element) -> bool {
     let is_held = |document: &Element| {
         let configuration = document.child("configuration");
-        configuration.is_some_and(|it| lasting::unusual(it, &HOLD_FEATURE_LEVEL).is_some())
+        configuration
+            .is_some_and(|it| lasting::non_default_value(it, &HOLD_FEATURE_LEVEL).is_some())
     };
     let mut skipped = earlier.iter().filter(|it| number(it) > number(target));
     is_held(present) && skipped.any(|it| !is_held(it))
@@ -115,13 +116,13 @@ fn as_in_force(version: &Element, present: &Element, earlier: &[Element]) -> Ele
         version.clone(),
         present.child("configuration").unwrap_or(present),
     );
-    let options = lasting::options().filter(|it| it.lasts() == Some(Lasts::UntilSet));
+    let options = lasting::options().filter(|it| it.lasts() == Some(OptionPersistence::UntilSet));
     for option in options.filter(|option| value(version, option).is_none()) {
         let mut before = earlier.iter().filter(|old| number(old) < number(version));
         let then = before
             .find_map(|old| value(old, option))
             .unwrap_or(option.default);
-        if then != option.default || lasting::unusual(now, option).is_some() {
+        if then != option.default || lasting::non_default_value(now, option).is_some() {
             lasting::set(now, spelled.child_or_insert("configuration"), option, then);
         }
     }

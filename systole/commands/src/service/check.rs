@@ -90,7 +90,7 @@ impl Check {
                     configuration,
                     &id(name),
                     PARAMETERS,
-                    agent::CALM_INTERVAL,
+                    agent::ATTEMPT_INTERVAL_WHILE_HEALTHY,
                     Some(CALM_INTERVAL),
                 )?;
             }
@@ -100,7 +100,7 @@ impl Check {
                 configuration,
                 &id(name),
                 PARAMETERS,
-                agent::CALM_INTERVAL,
+                agent::ATTEMPT_INTERVAL_WHILE_HEALTHY,
                 None,
             )?;
         }
@@ -325,7 +325,7 @@ fn create(
         (agent::IP, addresses(main).next().map(|(_, ip)| ip)),
         (agent::PROGRAM, program),
         (agent::RETRY_AFTER, Some(RETRY_AFTER)),
-        (agent::KILL_AFTER, is_unit.then_some(KILL_AFTER)),
+        (agent::KILL_HUNG_SERVER_AFTER, is_unit.then_some(KILL_AFTER)),
     ];
     let parameters = Vec::from_iter(
         parameters

@@ -20,7 +20,7 @@ use cib::{
 use client::Failure;
 use diagnosis::checks::is_check;
 use ocf_agents::{
-    check::settings::{CALM_INTERVAL, KILL_AFTER, RETRY_AFTER},
+    check::settings::{ATTEMPT_INTERVAL_WHILE_HEALTHY, KILL_HUNG_SERVER_AFTER, RETRY_AFTER},
     hang, redis,
 };
 use std::collections::BTreeMap;
@@ -41,8 +41,8 @@ const ADDED: [(Kind, &str); 13] = [
     (Kind::Parameter, hang::TIMEOUT),
     (Kind::Parameter, CORRECTS_UDP),
     (Kind::Parameter, LIFETIME),
-    (Kind::Parameter, CALM_INTERVAL),
-    (Kind::Parameter, KILL_AFTER),
+    (Kind::Parameter, ATTEMPT_INTERVAL_WHILE_HEALTHY),
+    (Kind::Parameter, KILL_HUNG_SERVER_AFTER),
     (Kind::Parameter, REFUSES),
     (Kind::Parameter, RESETS),
     (Kind::Parameter, RETRY_AFTER),

@@ -26,7 +26,7 @@ pub(super) fn keep(old: &Element, new: &mut Element, change: &CibChange) -> Resu
     };
     let wanted = new.child_or_insert("configuration");
     let is_at_stake = |option| {
-        lasting::unusual(present, option)
+        lasting::non_default_value(present, option)
             .is_some_and(|it| lasting::value(wanted, option) != Some(it))
     };
     if !lasting::options().any(is_at_stake) {

@@ -5,7 +5,7 @@ use crate::{
     request::{PRIVATE, set_and_name},
     status::HeldStatus,
 };
-use cib::{Element, options::cluster, remote::SecretFile};
+use cib::{Element, options::cluster, remote::SecretFileParameter};
 use std::{borrow::Cow, collections::BTreeSet, iter::once};
 
 /// A node as the document shows it.
@@ -73,7 +73,9 @@ pub(crate) fn assemble(
     }
     unseen.into_iter().for_each(|state| status.push(state));
     let tickets = cib.child("status").and_then(|s| s.child("tickets"));
-    let kept = tickets.into_iter().chain(SecretFile::list_in(cib));
+    let kept = tickets
+        .into_iter()
+        .chain(SecretFileParameter::find_list_element(cib));
     kept.for_each(|part| status.push(part.clone()));
     document.retain_children(|c| c.name() != "status");
     document.push(status);

@@ -214,7 +214,7 @@ impl Builder<'_> {
             if waits {
                 let attribute = format!("{id}-ready");
                 for (_, parameters) in &mut own {
-                    parameters.push((notify::READY_ATTRIBUTE, attribute.clone()));
+                    parameters.push((notify::READY_FOR_MASTER_ATTRIBUTE, attribute.clone()));
                 }
                 attributes.push(attribute);
             }
