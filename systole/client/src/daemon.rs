@@ -390,7 +390,9 @@ impl Daemon {
         self.view().map(view::NodeView::from)
     }
 
-    /// Returns what the members report. If the daemon's view has no reports, a second request fetches them within `limit`.
+    /// Returns the runtime state that the members report outside the CIB: the quorum rules, what resources wait for, fenced nodes that are still
+    /// off, and links that are down. If the daemon's view lacks these reports, they are built from the private node attributes. Fetching those
+    /// takes a second request, whose timeout is `limit`.
     ///
     /// # Errors
     /// The daemon does not answer, or access control lists apply to this user.

@@ -142,7 +142,9 @@ fn act(verb: Verb, path: PathBuf, report: &mut Report) -> Result<(), Failure> {
     let path = std::path::absolute(path)?;
     // These have runtimes of their own.
     match &verb {
-        Verb::Start(start) if start.verb.foreground => return supervisor::run_in_foreground(&path),
+        Verb::Start(start) if start.verb.foreground => {
+            return supervisor::run_supervisor_in_foreground(&path);
+        }
         Verb::Stop(stop) => stop.others(&path)?,
         _ => {}
     }

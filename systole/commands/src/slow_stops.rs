@@ -1,13 +1,16 @@
-//! Names the stops that have made a move slow. The next node cannot start a server before its stop has ended.
+//! Finds the resources whose slow stop has delayed a move, so that commands can tell the user.
+//!
+//! A slow stop lengthens the outage, because the new node cannot start a resource until the old node has stopped it.
 
 use diagnosis::drill::Placement;
 use scheduler::{base_name, view::View};
 use std::collections::BTreeMap;
 
-/// A stop of this length is most of a usual move.
+/// A stop that takes at least this long is reported as slow, because it then accounts for most of the time of a typical move.
 const SLOW_MS: u64 = 3_000;
 
-/// Returns each resource that has slowly but successfully stopped where it ran `before`, with the words "its stop on … took …".
+/// Finds the resources that stopped successfully but slowly on a node where they ran in the placement `before`. Returns a map from each
+/// resource's name to a phrase such as "its stop on alpha took 5 s".
 pub(crate) fn since(before: &Placement, view: &View) -> BTreeMap<String, String> {
     let histories = view.histories.iter();
     let all = histories.flat_map(|on| on.resources.iter().map(|it| (on.node, it)));

@@ -110,12 +110,15 @@ impl<'a> Move<'a> {
     }
 }
 
-/// Returns the constraints that moves and bans of this resource, or of any, have left. The id of one may name another resource
-/// than the constraint itself, if the resource has been put into a group since.
+/// Returns the location constraints that move and ban commands have created (`cli-prefer-*` and `cli-ban-*`) for `resource`, or for all
+/// resources if it is `None`.
+///
+/// A constraint matches by its `rsc` attribute or by the resource name in its id. The two can differ if the resource was put into a group after
+/// the constraint was created.
 pub fn constraints<'d>(document: &'d Element, resource: Option<&str>) -> Vec<&'d Element> {
     let is_meant = |constraint: &&Element| {
         let id = constraint.id().unwrap_or_default();
-        is_manual(constraint)
+        is_move_or_ban_constraint(constraint)
             && resource.is_none_or(|resource| {
                 constraint.attr("rsc") == Some(resource)
                     || id == preference_id(resource)
@@ -125,16 +128,16 @@ pub fn constraints<'d>(document: &'d Element, resource: Option<&str>) -> Vec<&'d
     locations(document).filter(is_meant).collect()
 }
 
-fn is_manual(constraint: &Element) -> bool {
+fn is_move_or_ban_constraint(constraint: &Element) -> bool {
     is_preference(constraint) || constraint.id().is_some_and(|id| id.starts_with(BAN))
 }
 
-/// Returns the location constraint that has this id, or has a rule with it.
+/// Returns the location constraint whose own id is `id`, or that contains a rule with that id.
 pub(crate) fn location<'d>(document: &'d Element, id: &str) -> Option<&'d Element> {
     locations(document).find(|it| it.id() == Some(id) || it.find_id(id).is_some())
 }
 
-/// Returns the node of one of the [`constraints`], in either of its forms.
+/// Returns the node that a move or ban constraint names, either in its `node` attribute or in a rule that tests `#uname`.
 #[must_use]
 pub fn node_of(constraint: &Element) -> Option<&str> {
     let in_rule = || {
@@ -146,13 +149,14 @@ pub fn node_of(constraint: &Element) -> Option<&str> {
     constraint.attr("node").or_else(in_rule)
 }
 
-/// Returns the command that deletes any constraint or rule.
-pub(crate) fn removal_command(document: &Element, id: &str) -> Vec<String> {
+/// Returns the command line that a user can run to delete the constraint or rule `id`. That is `crm_resource --clear` for a move or ban of an
+/// existing resource, and `cibadmin --delete` for anything else.
+pub(crate) fn constraint_removal_command(document: &Element, id: &str) -> Vec<String> {
     let own = |words: &[&str]| words.iter().map(|w| (*w).to_owned()).collect();
     let found = document
         .child("configuration")
         .and_then(|it| it.find_id(id));
-    let manual = found.filter(|it| it.name() == "rsc_location" && is_manual(it));
+    let manual = found.filter(|it| it.name() == "rsc_location" && is_move_or_ban_constraint(it));
     let resource = manual.and_then(|it| it.attr("rsc"));
     if let Some(resource) = resource.filter(|it| Definition::find(document, it).is_some()) {
         let node = manual.filter(|it| !is_preference(it)).and_then(node_of);
@@ -233,7 +237,8 @@ impl Wish<'_> {
         let has_id = constraint.id().is_some_and(|id| {
             id == preference_id(self.resource) || id == ban_id(self.resource, self.node)
         });
-        let is_own = is_manual(constraint) && constraint.attr("rsc") == Some(self.resource);
+        let is_own =
+            is_move_or_ban_constraint(constraint) && constraint.attr("rsc") == Some(self.resource);
         has_id
             || is_own && (is_preference(constraint) || constraint.attr("node") == Some(self.node))
     }

@@ -1,4 +1,4 @@
-//! Asks the daemon what the members report, which the CIB does not show.
+//! Fetches from crmd the runtime state that is not in the CIB, such as the quorum rules in force and the network links that are down.
 
 use client::source::Source;
 use crmd_core::v2::Reports;
@@ -7,7 +7,7 @@ use std::time::Duration;
 /// The time that the daemon has for its answer.
 pub(crate) const LIMIT: Duration = Duration::from_millis(1200);
 
-/// Returns `None` if the source is a file, or if the daemon does not tell.
+/// Asks crmd for the members' reports. Returns `None` if `source` is a CIB file and not a live cluster, or if the request fails or times out.
 pub(crate) fn ask(source: &mut Source) -> Option<Reports> {
     if source.is_file() {
         return None;

@@ -155,7 +155,7 @@ impl Edit {
                 vec!["systole", "service", "cleanup", resource, "--node", node],
                 false,
             ),
-            Self::Without(id) => return Some((moves::removal_command(cib, id), true)),
+            Self::Without(id) => return Some((moves::constraint_removal_command(cib, id), true)),
             Self::Ticket(change, name) => {
                 let how = match change {
                     TicketChange::Grant => "--grant",

@@ -1,4 +1,4 @@
-//! Types the commands that `systole status` advises, and tests that each removes the finding that it stands under.
+//! Runs the commands that `systole status` advises on a CIB file, and tests that each command fixes the problem for which it is advised.
 //!
 //! The advice that needs running daemons is tested in `tests/tests/all/advice.rs`.
 
@@ -10,7 +10,7 @@ use std::process::Command;
 
 const TOOLS: [&str; 4] = ["cibadmin", "crm_attribute", "crm_resource", "crm_standby"];
 
-/// The parts of a document with the nodes alpha and beta, and a fence device.
+/// The variable parts of a test CIB. The rest is fixed: the nodes alpha and beta, and one fence device.
 #[derive(Default)]
 struct Cib {
     options: String,
@@ -52,7 +52,8 @@ fn with(resources: String) -> Cib {
 }
 
 impl Cib {
-    /// Writes the document in which the cluster has started what it can.
+    /// Writes this CIB to a file in a new test directory, and runs `crm_simulate` on it, so that the file shows every resource that can run as
+    /// started. Returns the directory.
     fn settled(&self) -> Place {
         let Self {
             options,
@@ -83,9 +84,10 @@ impl Cib {
         place
     }
 
-    /// Follows the advice under the finding with these words.
+    /// Finds the problem or note of `systole status` whose text contains `words`, runs the command that is advised for it, and asserts that the
+    /// status no longer reports it.
     #[track_caller]
-    fn is_rid_of(&self, words: &str) {
+    fn assert_advice_fixes_problem(&self, words: &str) {
         let place = self.settled();
         let next = advice(&place, words)
             .unwrap_or_else(|| panic!("no '{words}' in: {}", place.run("status", &[]).out));
@@ -165,12 +167,13 @@ fn a_move_or_ban_is_removed_whatever_its_id_says() {
     ] {
         let mut cib = with(around("group", "files", "", &primitive("web", "")));
         cib.constraints = format!(r#"<rsc_location id="{id}" {target} {rest}"#);
-        cib.is_rid_of(&format!("({id})"));
+        cib.assert_advice_fixes_problem(&format!("({id})"));
     }
 }
 
-/// The ways in which the resource `it` can have these meta-attributes.
-fn ways_to_have(pairs: &str) -> Vec<Cib> {
+/// Returns one test CIB for each way in which the resource with the id `it` can get the meta attributes `pairs` (`name=value`, separated by
+/// spaces): as a primitive, from a template, as or in a group, as a clone, or from `rsc_defaults`.
+fn cibs_with_meta_attributes(pairs: &str) -> Vec<Cib> {
     let template = format!(
         r#"<template id="model" class="ocf" provider="systole" type="Dummy">{}</template><primitive id="it" template="model"/>"#,
         meta("model", pairs)
@@ -196,14 +199,14 @@ fn ways_to_have(pairs: &str) -> Vec<Cib> {
 
 #[test]
 fn a_stopped_resource_is_started_wherever_its_target_role_comes_from() {
-    for cib in ways_to_have("target-role=Stopped") {
-        cib.is_rid_of("it is configured to stay stopped");
+    for cib in cibs_with_meta_attributes("target-role=Stopped") {
+        cib.assert_advice_fixes_problem("it is configured to stay stopped");
     }
     let role = "target-role=Unpromoted";
     for (outside, inside) in [(role, ""), (role, role)] {
         let pairs = format!("promotable=true {outside}");
         with(around("clone", "it", &pairs, &primitive("db", inside)))
-            .is_rid_of("not to be promoted");
+            .assert_advice_fixes_problem("not to be promoted");
     }
 }
 
@@ -214,8 +217,8 @@ fn an_unmanaged_resource_is_handed_back_wherever_that_is_set() {
         "maintenance=true",
         "is-managed=false maintenance=true",
     ] {
-        for cib in ways_to_have(pairs) {
-            cib.is_rid_of("it is not managed");
+        for cib in cibs_with_meta_attributes(pairs) {
+            cib.assert_advice_fixes_problem("it is not managed");
         }
     }
 }
@@ -227,7 +230,7 @@ fn standby_and_maintenance_of_a_node_end_whatever_their_lifetime() {
         for (of_beta, until_boot) in [(&*pair, ""), ("", &*pair), (&*pair, &*pair)] {
             let mut cib = with(primitive("web", ""));
             (cib.of_beta, cib.until_boot) = (of_beta.to_owned(), until_boot.to_owned());
-            cib.is_rid_of(&format!("Node beta is in {name}"));
+            cib.assert_advice_fixes_problem(&format!("Node beta is in {name}"));
         }
     }
 }
@@ -255,7 +258,7 @@ fn a_cluster_option_is_taken_back_under_every_name_and_in_every_set() {
         let mut cib = with(primitive("web", ""));
         cib.options = set("cluster_property_set", "first", first)
             + &set("cluster_property_set", "second", second);
-        cib.is_rid_of(words);
+        cib.assert_advice_fixes_problem(words);
     }
 }
 
@@ -277,14 +280,15 @@ fn the_advised_monitor_watches_what_nothing_has_watched() {
         promotable(&primitive("db", "")),
         promotable(&with_monitor("db", "", r#"id="db-monitor""#)),
     ] {
-        with(resources).is_rid_of("Nothing monitors");
+        with(resources).assert_advice_fixes_problem("Nothing monitors");
     }
-    with(primitive("web", "")).is_rid_of("power has no recurring monitor");
+    with(primitive("web", "")).assert_advice_fixes_problem("power has no recurring monitor");
 }
 
 #[test]
 fn an_address_joins_its_service() {
     let address =
         primitive("address", "").replace(r#"systole" type="Dummy"#, r#"heartbeat" type="IPaddr2"#);
-    with(address + &primitive("web", "")).is_rid_of("nothing keeps them together");
+    with(address + &primitive("web", ""))
+        .assert_advice_fixes_problem("nothing keeps them together");
 }

@@ -343,15 +343,15 @@ fn change(action: Action, arguments: &Arguments, output: &mut Output) -> Result<
     };
     let limit = arguments.timeout.map(Duration::from_secs);
     let mut source = Source::from_environment()?;
-    let kept = lasting_options(&mut source, &operation);
+    let kept = options_kept_despite_operation(&mut source, &operation);
     let notes = match action {
-        Action::Upgrade => notes_of_upgrade(&mut source),
+        Action::Upgrade => describe_schema_upgrade_changes(&mut source),
         _ => kept.iter().map(Kept::to_string).collect(),
     };
     let result = source.change(&operation, &action.to_string(), limit);
     match result {
         Ok(()) => {
-            write_back(&mut source, &kept, limit)?;
+            restore_dropped_cluster_options(&mut source, &kept, limit)?;
             notes.iter().for_each(|note| eprintln!("cibadmin: {note}"));
             Ok(exit::OK)
         }
@@ -379,15 +379,17 @@ fn change(action: Action, arguments: &Arguments, output: &mut Output) -> Result<
     }
 }
 
-/// Returns what an upgrade of the schema changes. A user who may not read the document is refused by the change itself.
-fn notes_of_upgrade(source: &mut Source) -> Vec<String> {
+/// Returns messages that describe what a schema upgrade will change in the CIB. If the user may not read the CIB, the list is empty. No error is
+/// needed here, because the upgrade request that follows is refused.
+fn describe_schema_upgrade_changes(source: &mut Source) -> Vec<String> {
     let old = source.document_to_upgrade().into_iter();
     let notes = old.flat_map(|old| cib::upgrade::convert(&old).notes);
     notes.map(|note| note.to_string()).collect()
 }
 
-/// Returns the options that stay in force although the operation drops them. A user who may not read the document is told nothing.
-fn lasting_options(source: &mut Source, operation: &Operation) -> Vec<Kept> {
+/// Returns the cluster options that `operation` would remove, but that the cluster keeps because they stay in force when deleted. The list is
+/// empty if the user may not read the CIB.
+fn options_kept_despite_operation(source: &mut Source, operation: &Operation) -> Vec<Kept> {
     use Action::{Delete, DeleteAll, Erase, Patch, Replace};
     let section = operation.section.as_deref();
     let may_drop_options = !source.is_file()
@@ -402,8 +404,13 @@ fn lasting_options(source: &mut Source, operation: &Operation) -> Vec<Kept> {
     })
 }
 
-/// Writes these options back if they are missing, because a coordinator of release 0.6.0 or earlier does not keep them.
-fn write_back(source: &mut Source, kept: &[Kept], limit: Option<Duration>) -> Result<(), Failure> {
+/// Sets the cluster options in `kept` again if the preceding change has removed them. A current coordinator keeps these options by itself, but
+/// one of release 0.6.0 or earlier does not.
+fn restore_dropped_cluster_options(
+    source: &mut Source,
+    kept: &[Kept],
+    limit: Option<Duration>,
+) -> Result<(), Failure> {
     if kept.is_empty() {
         return Ok(());
     }

@@ -445,7 +445,8 @@ fn delete(
     Ok(exit::OK)
 }
 
-/// Returns what the cluster has written back, if the deleted attribute is an option that outlasts its deletion.
+/// Some cluster options stay in force when deleted, because the coordinator adds them to the CIB again. If `deleted` is such an option and is
+/// kept in this way, returns the option with its value, so that the user can be told.
 fn kept(source: &Source, before: &Element, place: &Place, deleted: &Attribute) -> Option<Kept> {
     let is_it = |option: &Setting| option.is_called(&deleted.name);
     if source.is_file() || place.section() != "crm_config" || !lasting::options().any(is_it) {

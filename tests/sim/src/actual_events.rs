@@ -185,22 +185,22 @@ pub enum ActualEvent {
     FencedInPause(NodeName),
     /// A fence device has cut the power of a running node.
     Shot(Place),
-    /// That was the cluster's own decision, because a resource had failed on a node that still answered.
+    /// A fence device cuts the power of a node that still answers, because a resource has failed there and the cluster has decided to fence it.
     ShotForFailure(Place),
-    /// A reboot has switched its target off, and the machine that was to switch it on again is gone.
+    /// A fencing reboot has switched its target off, but the node that operated the device went down before it could switch the target on again.
     LeftOff {
         /// The target.
         place: Place,
-        /// The machine that has sent the "off".
+        /// The node that sent the "off" command to the fence device, and the boot in which it did so.
         by: Place,
-        /// Whether no member has power, or is booting.
+        /// Whether every member is now powered off, with none about to boot.
         are_all_off: bool,
     },
-    /// The options allow these resources to run twice until then.
+    /// Until `until_ms`, it is no safety violation if these resources run on two nodes at once, because the cluster options accept that risk.
     MayRunTwice {
         /// The resources.
         resources: Vec<String>,
-        /// The end of that time.
+        /// The simulated time from which running on two nodes counts as a violation again.
         until_ms: u64,
     },
     /// A device was fired at this life, and hit another machine or broke off the next boot.

@@ -116,7 +116,7 @@ impl World<'_> {
             requests.push(option("stonith-enabled", "false"));
         }
         if self.universe.twist == Twist::Takeovers {
-            requests.push(self.choice_of_takeover());
+            requests.push(self.request_to_enable_takeover_without_fencing());
         }
         if self.universe.twist == Twist::SlowFencing {
             requests.push(option("stonith-timeout", "60s"));
@@ -136,7 +136,7 @@ impl World<'_> {
             change("replace", "rsc_defaults", defaults),
             section(
                 &self.names(),
-                self.universe.configured_device(),
+                self.universe.configured_fence_device(),
                 &self.wanted,
             ),
         ]);
@@ -201,7 +201,8 @@ impl World<'_> {
         self.steps.extend(self.configure());
         self.steps.extend(awake.into_iter().map(Step::Ask));
         self.steps.push_back(Step::Ask(refresh(None)));
-        // That ends the standby of the nodes that were fenced again and again (fencing-failures.md).
+        // A node that is fenced repeatedly for a failed stop is kept in standby. Clearing the fencing history ends that standby
+        // (fencing-failures.md).
         if self.universe.stops_fail {
             let forget = Request::forget_fencing(None);
             self.steps.push_back(Step::Ask(forget));

@@ -73,7 +73,9 @@ impl World<'_> {
             Some(took_ms) => (End::Well, took_ms),
             None => self.fate(&action),
         };
-        let end = match self.meets_broken_agent(node, &action) || self.is_broken_stop(&action) {
+        let end = match self.meets_broken_agent(node, &action)
+            || self.is_probe_or_stop_that_must_fail(&action)
+        {
             true => End::Failing,
             false => end,
         };

@@ -77,9 +77,11 @@ pub enum Twist {
     OtherDevices,
     /// An administrator joins, removes and reinstalls machines, renews keys and restores disks, while others are away or cut off.
     Administrator,
-    /// The same without a fence device, and with `takeover-without-fencing`. A resource with data comes and goes.
+    /// An administrator works on a cluster that has no fence device and has `takeover-without-fencing` set, while nodes fail or are cut off. The
+    /// administrator also adds and deletes a resource that has data.
     Takeovers,
-    /// A stop fails on every node, after every boot. A third of the universes with the administrator have that too.
+    /// The stop operation of one resource fails on every node, even after a reboot. The same fault is also injected into a third of the
+    /// simulation runs with [`Self::Administrator`].
     FailingStops,
     /// Operations take minutes beside services that are related to nothing, and orders and reports are delayed. No seed chooses it.
     SlowOperations,
@@ -247,7 +249,7 @@ pub(crate) struct Universe {
     pub device: Device,
     /// Properties of the network.
     pub network: network::Character,
-    /// Whether a stop is going to fail on every node.
+    /// Whether this simulation run injects the fault that makes the probe and the stop of one resource fail on every node.
     pub stops_fail: bool,
     /// Agents that fail, per thousand actions.
     pub agent_fails_permille: u64,
@@ -459,7 +461,8 @@ impl Universe {
             agent_slow_permille: if is_slow || twist == Twist::SlowFencing {
                 500
             } else if is_slow_site || twist == Twist::Takeovers {
-                // The options allow a slow stop to overlap with the start on another node.
+                // No agent is slow in these runs. With a takeover without fencing, a slow stop may legitimately overlap with the start on
+                // another node, which would be reported as a resource that runs twice.
                 0
             } else {
                 agent_slow_permille
@@ -502,8 +505,8 @@ impl Universe {
         self.is_scripted || matches!(self.twist, Twist::Administrator | Twist::Takeovers)
     }
 
-    /// Returns the kind of the fence device in the configuration, if it has one.
-    pub(crate) fn configured_device(&self) -> Option<Device> {
+    /// Returns the kind of fence device that the simulated cluster is configured with, or `None` in runs that test takeovers without fencing.
+    pub(crate) fn configured_fence_device(&self) -> Option<Device> {
         Some(self.device).filter(|_| self.twist != Twist::Takeovers)
     }
 

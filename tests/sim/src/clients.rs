@@ -113,7 +113,11 @@ impl World<'_> {
             ),
             6 => option("maintenance-mode", "true"),
             7 | 8 => option("maintenance-mode", "false"),
-            _ => section(&names, self.universe.configured_device(), &self.wanted),
+            _ => section(
+                &names,
+                self.universe.configured_fence_device(),
+                &self.wanted,
+            ),
         };
         self.ask(request, Purpose::Noise);
     }

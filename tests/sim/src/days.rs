@@ -225,7 +225,7 @@ impl World<'_> {
             self.wanted[gone].present = true;
             let again = section(
                 &self.names(),
-                self.universe.configured_device(),
+                self.universe.configured_fence_device(),
                 &self.wanted,
             );
             self.steps.push_back(Step::Ask(again));
@@ -256,7 +256,7 @@ impl World<'_> {
         }
         let again = section(
             &self.names(),
-            self.universe.configured_device(),
+            self.universe.configured_fence_device(),
             &self.wanted,
         );
         self.steps.push_back(Step::Ask(again));

@@ -1,7 +1,7 @@
-//! The probe and the stop of one resource fail on every node, and again after every boot, so the cluster wants to fence them all.
+//! Simulates a resource whose probe and stop fail on every node, even after a reboot, so that the cluster wants to fence all nodes.
 //!
-//! In these universes a reboot takes two orders, as it does with a real device. The device carries out an "off" whatever becomes of
-//! the node that has sent it, but only a running node can send the "on".
+//! In these simulation runs, a fencing reboot consists of an "off" and an "on" command, as with a real device. The device carries out the "off"
+//! even if the node that sent it dies. The "on" is only sent if that node is still running.
 
 use crate::{
     actual_events::ActualEvent,
@@ -14,8 +14,9 @@ use crate::{
 use crmd_core::command::AgentAction;
 
 impl World<'_> {
-    /// Breaks the agent of a resource everywhere until the repairs, and has that resource probed again.
-    pub(crate) fn break_stops(&mut self) {
+    /// Makes the probe and the stop of one resource fail on every node, until the simulation ends all faults. Then requests a refresh of the
+    /// resource, so that the first probes fail at once.
+    pub(crate) fn make_one_resource_fail_probes_and_stops(&mut self) {
         let resource = self.wanted.iter().find(|it| it.kind != Kind::Database);
         let Some(id) = resource.map(|it| it.id.clone()) else {
             return;
@@ -25,16 +26,17 @@ impl World<'_> {
         self.ask(refresh(Some(id)), Purpose::Noise);
     }
 
-    /// Returns whether an action is such a probe or stop.
-    pub(crate) fn is_broken_stop(&self, action: &AgentAction) -> bool {
+    /// Returns whether `action` must fail because it is a probe or a stop of the resource whose agent the simulation has broken on every node.
+    pub(crate) fn is_probe_or_stop_that_must_fail(&self, action: &AgentAction) -> bool {
         let is_probe = action.operation == "monitor" && action.interval_ms == 0;
         !self.healed
             && self.unstoppable.as_ref() == Some(&action.resource)
             && (is_probe || action.operation == "stop")
     }
 
-    /// Returns the machine that talks to the device for an order. No fencing daemon switches its own node off.
-    pub(crate) fn sender_of_order(&self, by: usize, target: usize) -> usize {
+    /// Returns the node that sends the commands to the fence device when node `by` orders the fencing of `target`. That is normally `by`. In
+    /// runs with failing stops, a node that is its own target hands the job to another member that it can reach, as stonithd does.
+    pub(crate) fn node_that_operates_fence_device(&self, by: usize, target: usize) -> usize {
         let mut others = self.members().filter(|n| *n != by && self.hears(by, *n));
         match self.universe.stops_fail && by == target {
             true => others.next().unwrap_or(by),
@@ -42,8 +44,13 @@ impl World<'_> {
         }
     }
 
-    /// Returns whether the machine that has sent an "off" in this boot is gone before it could send the "on".
-    pub(crate) fn leaves_off(&mut self, target: usize, (sender, boots): (usize, u64)) -> bool {
+    /// Checks whether a fencing reboot leaves `target` powered off, because `sender` has gone down or rebooted between its "off" and "on"
+    /// commands. If so, reports that event to the checkers and returns true. `boots` is the sender's boot count when the fencing was ordered.
+    pub(crate) fn report_if_reboot_left_target_off(
+        &mut self,
+        target: usize,
+        (sender, boots): (usize, u64),
+    ) -> bool {
         let host = &self.hosts[sender];
         if !self.universe.stops_fail || host.boots == boots && host.power == Power::On {
             return false;

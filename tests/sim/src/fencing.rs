@@ -53,7 +53,7 @@ pub(crate) struct Shot {
     by: usize,
     epoch: u64,
     boots: u64,
-    /// The machine that talks to the device, and its boot.
+    /// The index of the node that sends the commands to the fence device, and that node's boot count when the fencing was ordered.
     sender: (usize, u64),
     fired: bool,
     fails: bool,
@@ -81,8 +81,9 @@ impl World<'_> {
             let (is_for_group, log) = (order.intent.contains("-absent-"), self.hosts[by].log());
             // Members that go on without the voters cannot know of a pause that only those have committed (safety.md, 33).
             let is_unaware = is_for_group && log.state().pauses.current.is_empty();
-            // If the quorum has ended with a voter, the log cannot take the result. The voter may have booted and voted since, so
-            // the same rule demands a shot that is newer than the group.
+            // Fencing the same boot of a node twice normally counts as a fault, with one exception. If fencing a voter cost the cluster its
+            // quorum, the result could not be committed, so the request is still open in the log. That voter may have booted and voted since.
+            // Members that go on without it must therefore fence it again (safety.md, 33).
             let daemon = self.hosts[by].daemon.as_ref().filter(|_| is_for_group);
             let is_demanded = daemon.is_some_and(|daemon| {
                 let mut open = daemon.core.replicated().intents.values();
@@ -113,7 +114,7 @@ impl World<'_> {
         let fires_ms = order.delay_ms + took_ms.min(order.timeout_ms);
         let boots = self.hosts[by].boots;
         let id = self.fresh();
-        let (fired, sender) = (false, self.sender_of_order(by, target));
+        let (fired, sender) = (false, self.node_that_operates_fence_device(by, target));
         let shot = Shot {
             order,
             target,
@@ -297,7 +298,8 @@ impl World<'_> {
                 }
                 shot.fired = true;
                 self.shots.insert(id, shot);
-                // A slow answer leaves time to switch off the machine that has yet to send the "on".
+                // In runs with failing stops, the device may take longer to confirm the "off". That leaves time for the node that operates the
+                // device to be fenced itself before it has sent the "on".
                 let longest_ms = if self.universe.stops_fail { 3_000 } else { 400 };
                 let verify_ms = self.rng.range(10, longest_ms);
                 self.after(verify_ms, Event::FenceVerified(id));
@@ -404,7 +406,9 @@ impl World<'_> {
             // A device that cut the power and then failed leaves the node off until somebody notices it.
             return;
         }
-        if shot.order.action == "reboot" && self.leaves_off(target, shot.sender) {
+        if shot.order.action == "reboot"
+            && self.report_if_reboot_left_target_off(target, shot.sender)
+        {
             return self.fence_failed(&shot, "the node that carried it out is gone".to_owned());
         }
         let is_booting = on && self.hosts[target].boot != 0;

@@ -164,7 +164,7 @@ impl World<'_> {
             self.pause_fencing();
         }
         let pass = match self.universe.twist {
-            Twist::Takeovers => Self::administer_without_fencing,
+            Twist::Takeovers => Self::run_random_faults_and_chores_without_fencing,
             _ if self.universe.has_chores() => Self::administer,
             _ => Self::pass,
         };

@@ -188,14 +188,16 @@ pub(crate) fn resources(universe: &Universe, rng: &mut Rng) -> Vec<Resource> {
     };
     let mut all = Vec::from_iter((1..=universe.resources).map(one));
     if universe.twist == Twist::Takeovers {
-        keep_data_apart(&mut all);
+        make_only_first_resource_hold_data(&mut all);
     }
     all
 }
 
-/// Leaves only the first resource with data, which is not configured at first. An agent that the cluster does not know counts as
-/// having data, and so does a promotable clone.
-fn keep_data_apart(resources: &mut [Resource]) {
+/// Changes the resources so that only the first one counts as having data, and leaves that one out of the initial configuration.
+///
+/// The cluster assumes data for promotable clones and for agents that it does not know. So only the first resource gets an unknown agent
+/// (through `reloads`), and databases and migrating resources become plain primitives.
+fn make_only_first_resource_hold_data(resources: &mut [Resource]) {
     for (place, resource) in resources.iter_mut().enumerate() {
         (resource.reloads, resource.present) = (place == 0, place != 0);
         if matches!(resource.kind, Kind::Database | Kind::Migrates) {

@@ -182,7 +182,7 @@ pub(crate) enum Event {
     },
     /// The trouble of this universe begins.
     Trouble,
-    /// A stop begins to fail on every node.
+    /// From now on, the probe and the stop of one resource fail on every node.
     StopsBreak,
     /// The coordinator is cut off while something starts, alone or with others.
     CutStart {
@@ -316,9 +316,9 @@ pub(crate) struct World<'a> {
     pub(crate) clock_was_set: bool,
     /// An action that always fails on one node.
     pub(crate) broken_agent: Option<BrokenAgent>,
-    /// The resource whose probe and stop fail on every node until the repairs.
+    /// The id of the resource whose probe and stop fail on every node, until the simulation ends all faults (`healed`).
     pub(crate) unstoppable: Option<String>,
-    /// Number of starts that have failed.
+    /// How many resource start operations have failed so far in this simulation run.
     pub(crate) failed_starts: u64,
     pub(crate) schedule: Schedule<'a>,
     pub(crate) trace: Trace,
@@ -546,7 +546,7 @@ impl<'a> World<'a> {
             Event::ClockStep { node, by_s } => self.step_clock(node, by_s),
             Event::Tolerance { ms } => self.change_tolerance(ms),
             Event::Trouble => self.trouble(),
-            Event::StopsBreak => self.break_stops(),
+            Event::StopsBreak => self.make_one_resource_fail_probes_and_stops(),
             Event::Outage(step) => self.outage(step),
             Event::FenceIfHung(node) => {
                 if self.hosts[node]

@@ -1,4 +1,4 @@
-//! Tests on a running cluster that commands do what they say, and that the advice of the status removes what it stands under.
+//! Tests on a running cluster that the commands which `systole status` advises work, and fix the problem for which they are advised.
 //!
 //! The advice that can be followed on a file is tested in `systole/tests/all/advice.rs`.
 
@@ -25,7 +25,8 @@ fn advice(cluster: &Cluster, words: &str) -> Option<String> {
     finding["next"].as_str().map(str::to_owned)
 }
 
-/// Waits for the finding with these words, types on a node the advised command that begins like this, and waits for its effect.
+/// Waits until `systole status` reports a problem or note that contains `words`, with an advised command that starts with `beginning`. Then runs
+/// that command on `node`, and waits until the status no longer reports the problem.
 #[track_caller]
 fn follow(cluster: &Cluster, words: &str, node: &str, beginning: &str) {
     let mut next = String::new();
@@ -50,7 +51,7 @@ fn the_advised_commands_remove_their_problems() {
     let crash = || cluster.on("beta", &format!("kill -9 {PID}"));
     let cleanup = "systole service cleanup";
 
-    // The status and `explain` name the same command for a failure.
+    // After a failed monitor, `systole status` and `systole explain` must advise the same cleanup command.
     cluster.run("crm_resource -r web -m -p migration-threshold -v 1");
     crash();
     eventually("web has moved", || {
@@ -115,7 +116,8 @@ fn the_advised_commands_remove_their_problems() {
         follow(&cluster, words, "alpha", beginning);
     }
 
-    // The daemons name a blocked instance with its number.
+    // The failure of a blocked clone instance is reported under a name with an instance number, such as `copy:0`. The cleanup command must
+    // accept that name.
     let clone = WEB
         .replace("web", "copy")
         .replace(r#"interval="1s""#, r#"interval="1s" on-fail="block""#);

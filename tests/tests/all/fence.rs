@@ -480,7 +480,8 @@ fn watchdogs_fence_without_a_device() {
         status.contains("watchdogs on alpha, beta, gamma"),
         "{status}"
     );
-    // As after an upgrade that has recognised the machine as virtual, the new daemons would refuse the watchdog that runs.
+    // `cluster restart` must refuse if the new daemons would reject the watchdog that is already armed. That can happen when an upgrade newly
+    // detects a virtual machine; setting `allow_virtual = false` has the same effect.
     let allow = |from: &str, to: &str| {
         let edit = format!("s/^allow_virtual = {from}/allow_virtual = {to}/");
         lab.on("alpha", &format!("sed -i '{edit}' $SYSTOLE_CONFIG"));

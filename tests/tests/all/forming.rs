@@ -175,7 +175,7 @@ fn no_cluster_forms_beside_a_real_pacemaker_but_a_member_starts() {
     machines.fails_to_start("alpha", "corosync (process ");
     lab.on("alpha", "kill $(pgrep -x corosync)");
 
-    // A container's daemons keep neither a cluster from forming nor an agent from being tried.
+    // Pacemaker daemons in a container (another PID namespace) must not block forming a cluster or running an agent by hand.
     for name in ["pacemakerd", "pacemaker-execd"] {
         pretend("alpha", "unshare --pid --fork", name);
     }
@@ -248,7 +248,7 @@ fn what_is_done_to_corosync_and_pacemakerd_is_done_to_the_daemons() {
         machines.status("alpha").text.contains("OFFLINE: [ beta ]")
     });
 
-    // A node that is told to stop while its daemons are down still leaves in order.
+    // If the supervisor gets SIGTERM while crmd and stonithd are down, the node must still leave the cluster cleanly.
     machines.start("beta");
     machines.are_online(pair);
     signal("KILL", "corosync");

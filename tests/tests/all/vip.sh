@@ -258,7 +258,8 @@ for addresses in '192.0.2.7/24 192.0.2.251' '2001:db8::7/64 2001:db8::251'; do
 	until_true says lost ended
 	until_true says lost-here ended
 
-	# A restart in place keeps a connection, unless its server closes it or another node turns out to have the address.
+	# Restarting the IP address on the same node must keep a client's TCP connection open. The connection must still end if its server closes
+	# it, or if another node turns out to have taken the address.
 	behind brief $$ serve 7001
 	server=$!
 	behind session $neighbour wait "$OCF_RESKEY_ip" 7000 once
@@ -287,7 +288,7 @@ for addresses in '192.0.2.7/24 192.0.2.251' '2001:db8::7/64 2001:db8::251'; do
 done
 unset OCF_RESKEY_refuse_during_move
 
-# The clients of a container's published port are told too, also those on this node.
+# When the IP address stops, connections to a container's published (DNAT) port must be reset too, for remote and for local clients.
 unshare --net sleep 600 &
 container=$!
 started="$started $container"
@@ -320,8 +321,9 @@ done
 nft delete table inet published
 unset OCF_RESKEY_reset_connections
 
-# A UDP server that listens on all addresses answers from the one at which it was asked.
-# answers MACHINE SOURCES ADDRESS…
+# A UDP server that listens on all addresses must answer from the address to which the request was sent.
+# Usage: answers MACHINE SOURCES ADDRESS…
+# Sends a UDP request from MACHINE to each ADDRESS, and fails unless the replies come from the addresses in SOURCES.
 answers() {
 	machine="$1" sources="$2"
 	shift 2
@@ -343,7 +345,7 @@ for addresses in '192.0.2.7 192.0.2.251' '2001:db8::7 2001:db8::251'; do
 	answers $neighbour "$own" "$OCF_RESKEY_ip"
 	OCF_RESKEY_CRM_meta_interval=10000 expect 0 '' monitor
 	answers $neighbour "$OCF_RESKEY_ip" "$OCF_RESKEY_ip"
-	# An administrator may save the rules, and have them loaded at the next boot.
+	# nft must be able to load its own listing of the agent's rules, because an administrator may save the ruleset for the next boot.
 	saved="$(nft list ruleset)"
 	OCF_RESKEY_correct_udp_source=false expect 0 '' reload-agent
 	answers $neighbour "$own" "$OCF_RESKEY_ip"

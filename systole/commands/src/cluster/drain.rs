@@ -36,7 +36,7 @@ pub(crate) enum LeaveError {
     /// `systole cluster start` was run in the meantime.
     #[error("this node stays: `systole cluster start` was run in the meantime")]
     Stays,
-    /// crmd had run since the boot, and cannot start again.
+    /// crmd has run since the last boot, but now fails to start. Resources may still be running on this node, and nothing can stop them.
     #[error("{NOTHING_STOPPED}")]
     CannotStart,
     /// Anything else.
@@ -89,7 +89,7 @@ async fn ask_to_leave(
             // It has exited as requested, or it has crashed and is asked again when it is back.
             Err(CallError::Local(LocalError::NotRunning { .. }) | CallError::Gone(_)) => {
                 if !returns(config).await {
-                    return without_crmd(config, &tell).await;
+                    return leave_result_when_crmd_stays_down(config, &tell).await;
                 }
                 if left.is_zero() {
                     let error = CallError::TimedOut(limit);
@@ -103,9 +103,14 @@ async fn ask_to_leave(
     }
 }
 
-/// Says what it means that crmd is gone and does not come back.
-async fn without_crmd(config: &Config, tell: &impl Fn(&str)) -> Result<(), LeaveError> {
-    // A crmd that has left records that after it has closed its socket.
+/// Decides whether the node counts as having left the cluster, once crmd has exited and has not been restarted. Returns an error if crmd exited
+/// without leaving, because resources may then still be running.
+async fn leave_result_when_crmd_stays_down(
+    config: &Config,
+    tell: &impl Fn(&str),
+) -> Result<(), LeaveError> {
+    // After a clean leave, crmd first closes its socket and only then removes its `in_cluster` marker file. Wait for that removal, so that a
+    // clean exit is not mistaken for a crash.
     let until = Instant::now() + RETURN;
     while in_cluster::is_recorded(&config.paths) && Instant::now() < until {
         sleep(Duration::from_millis(20)).await;

@@ -53,7 +53,7 @@ pub(super) fn form(path: &Path) -> Result<(), Failure> {
     if path.exists() || !files.conf().exists() {
         return Ok(());
     }
-    pacemaker::refuse_while_running()?;
+    pacemaker::fail_if_pacemaker_is_running()?;
     let (plan, own) = read(&files)?;
     obstacles(path, &place(&own).paths()?, false)?;
     refuse_to_replace_pacemaker(&files)?;
@@ -180,7 +180,7 @@ async fn until_formed(
 
 /// Joins through the first member that allows it. Creates the cluster only if every other node says that it has none.
 async fn round(plan: &Plan, own: &Own, path: &Path, timing: &Timing) -> Result<Round, Failure> {
-    pacemaker::refuse_while_running()?;
+    pacemaker::fail_if_pacemaker_is_running()?;
     let present = host_addresses()?;
     let mut addresses = own.addresses.iter();
     if let Some(lacking) = addresses.find(|it| !it.is_loopback() && !present.contains(it)) {

@@ -147,7 +147,8 @@ async fn remove_self(
     }
     majority::may_depart(config, limit).await?;
     let stopped = stop::stop(config, path, Some(limit)).await;
-    // A node whose files are damaged must still be able to give them up.
+    // Go on even if crmd cannot start, for example because its state files are damaged. Such a node must still be able to leave the cluster and
+    // delete those files.
     let stopped = stopped.or_else(|error| match error.downcast_ref() {
         Some(LeaveError::CannotStart) => {
             say(error);

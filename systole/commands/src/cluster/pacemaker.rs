@@ -1,10 +1,13 @@
-//! Keeps a new node from starting beside a running Pacemaker or Corosync, whose resources it would not know or would start again.
+//! Prevents a new node from starting while Pacemaker or Corosync is running on the same machine.
+//!
+//! Systole would either not know about the resources that Pacemaker is running, or start them a second time.
 
 use super::Failure;
 use std::fs;
 use transport::{config::Config, members::List};
 
-/// The real daemons, as the kernel shortens their names. `packaging/rpm/refuse.lua` has the same list.
+/// The process names of the Corosync and Pacemaker daemons, cut to the kernel's limit of 15 characters. `packaging/rpm/refuse.lua` has the same
+/// list.
 const DAEMONS: [&str; 5] = [
     "corosync",
     "pacemakerd",
@@ -13,11 +16,11 @@ const DAEMONS: [&str; 5] = [
     "pacemaker-remot",
 ];
 
-/// crmd creates this file in the state directory when it first runs.
+/// The file name of the Raft log in the state directory. crmd creates the file when it first runs, so a node without it has never run.
 const LOG: &str = "raft.redb";
 
-/// Fails while one of the real daemons runs on this machine.
-pub(super) fn refuse_while_running() -> Result<(), Failure> {
+/// Returns an error that names the processes if a daemon of Pacemaker or Corosync is running on this machine.
+pub(super) fn fail_if_pacemaker_is_running() -> Result<(), Failure> {
     let found = process::named(&DAEMONS).into_iter();
     let real = found.filter(|(pid, _)| !is_ours(*pid));
     let real = Vec::from_iter(real.map(|(pid, name)| format!("{name} (process {pid})")));
@@ -32,12 +35,14 @@ pub(super) fn refuse_while_running() -> Result<(), Failure> {
     .into())
 }
 
-/// The same for a node that has never run. A member is not kept from starting, because its cluster may need its vote and would
-/// fence it. Neither is a witness, which runs no resources.
-pub(super) fn refuse_first_start(config: &Config) -> Result<(), Failure> {
+/// Returns an error if this node has never run before and Pacemaker or Corosync is running on the machine.
+///
+/// A node that has run before may always start, because its cluster may need its vote and would fence it if it stayed down. A witness may always
+/// start too, because it runs no resources.
+pub(super) fn refuse_first_start_if_pacemaker_runs(config: &Config) -> Result<(), Failure> {
     match config.paths.state_dir.join(LOG).exists() || is_witness(config) {
         true => Ok(()),
-        false => refuse_while_running(),
+        false => fail_if_pacemaker_is_running(),
     }
 }
 
@@ -46,7 +51,8 @@ fn is_witness(config: &Config) -> bool {
     members.get(&config.node.name).is_some_and(|it| it.witness)
 }
 
-/// Our stand-ins, and our programs that answer queries, have the names of the real daemons.
+/// Returns whether a process runs a Systole executable. The process name does not tell, because Systole's compatibility programs use the names
+/// of the Pacemaker and Corosync daemons.
 fn is_ours(pid: i32) -> bool {
     let program = fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
     let name = program.file_name().unwrap_or_default();

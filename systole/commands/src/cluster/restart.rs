@@ -104,7 +104,8 @@ fn reads_format(config: &Config) -> Result<(), Failure> {
     }
 }
 
-/// Refuses if the watchdog is running and the new daemon would not feed it, or would not accept it.
+/// Returns an error if this node's watchdog is armed and the restarted daemons would not feed it, so that it would reset the host. That happens
+/// if `[watchdog]` has been removed from the configuration, or if the device fails the hardware check.
 async fn keeps_watchdog(config: &Config) -> Result<(), Failure> {
     let members = call::state(config).await.map(|state| state.into_members());
     let mut members = members.iter().flatten();

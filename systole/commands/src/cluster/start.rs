@@ -34,8 +34,8 @@ use transport::{
 /// How long a node that has started normally takes to be a member again.
 const ADMISSION: Duration = Duration::from_secs(3);
 
-/// How long daemons that were killed may take to be back.
-const REVIVAL: Duration = Duration::from_secs(30);
+/// How long to wait for crmd to answer after restarting daemons that had been killed.
+const DAEMON_RESTART_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How much of the end of the log is searched for an error.
 const TAIL_BYTES: u64 = 64 * 1024;
@@ -63,7 +63,7 @@ impl Start {
     ) -> Result<(), Failure> {
         let (name, was_running) = (&config.node.name, is_running(config)?);
         report.set("node", json!(name));
-        pacemaker::refuse_first_start(config)?;
+        pacemaker::refuse_first_start_if_pacemaker_runs(config)?;
         if self.dry_run {
             report.set("would_change", json!(!was_running));
             report.line(&match was_running {
@@ -115,9 +115,13 @@ impl Start {
     }
 }
 
-/// Starts daemons that have been killed, and waits until crmd answers or has found that it cannot start.
-pub(super) async fn revive(config: &Config, path: &Path) -> Result<(), Failure> {
-    let (socket, until) = (config.paths.crmd_socket(), Instant::now() + REVIVAL);
+/// Starts the daemons again after they were killed. Then waits until crmd answers, crmd reports that it cannot start, or the timeout expires.
+/// All three cases return `Ok`.
+pub(super) async fn restart_killed_daemons(config: &Config, path: &Path) -> Result<(), Failure> {
+    let (socket, until) = (
+        config.paths.crmd_socket(),
+        Instant::now() + DAEMON_RESTART_TIMEOUT,
+    );
     begin(config, path)?;
     while call::state(config).await.is_err()
         && failed_start::reason(&socket).is_none()

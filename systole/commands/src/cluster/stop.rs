@@ -78,12 +78,12 @@ pub(super) async fn stop(
         && lock::holder(&config.paths.lock_file("crmd"))?.is_none()
     {
         say("The daemons have ended without stopping the resources: starting them again for that.");
-        super::start::revive(config, path).await?;
+        super::start::restart_killed_daemons(config, path).await?;
     }
     let _held = hold(config)?;
     match leave(config, limit, |line| say(line)).await {
         Ok(()) => end(config).await,
-        // The supervisor would only go on trying to start crmd.
+        // crmd cannot start. End the supervisor before reporting the error, because it would otherwise keep trying to start crmd.
         Err(error @ LeaveError::CannotStart) => end(config).await.and(Err(error.into())),
         Err(error) => Err(error.with_advice()),
     }

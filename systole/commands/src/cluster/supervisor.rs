@@ -67,17 +67,21 @@ fn find_cluster(path: &Path) -> Result<(), super::Failure> {
     if was_member && !path.exists() {
         return Err(ConfigError::Missing(path.to_owned()).into());
     }
-    refuse_beside_pacemaker(path)
+    refuse_first_start_if_pacemaker_runs(path)
 }
 
-/// A configuration that cannot be read is reported by [`run`].
-fn refuse_beside_pacemaker(path: &Path) -> Result<(), super::Failure> {
-    Config::load(path).map_or(Ok(()), |config| pacemaker::refuse_first_start(&config))
+/// Returns an error if this node has never run before and Pacemaker or Corosync is running on the machine. If the configuration file cannot be
+/// read, this returns `Ok`, because [`run`] reports that error afterwards.
+fn refuse_first_start_if_pacemaker_runs(path: &Path) -> Result<(), super::Failure> {
+    Config::load(path).map_or(Ok(()), |config| {
+        pacemaker::refuse_first_start_if_pacemaker_runs(&config)
+    })
 }
 
-/// Runs the supervisor for `cluster start --foreground`.
-pub(super) fn run_in_foreground(path: &Path) -> Result<(), super::Failure> {
-    refuse_beside_pacemaker(path)?;
+/// Runs the supervisor in this process, for `systole cluster start --foreground`. A node that has never run before is refused while Pacemaker or
+/// Corosync is running.
+pub(super) fn run_supervisor_in_foreground(path: &Path) -> Result<(), super::Failure> {
+    refuse_first_start_if_pacemaker_runs(path)?;
     run(path)
 }
 

@@ -113,7 +113,8 @@ impl Change {
             Origin::File(_) => lasting::Manner::Edited,
             Origin::Past => lasting::Manner::Replaced,
         };
-        let (completed, kept) = standing::with_lasting(&actual, &result.configuration, manner);
+        let (completed, kept) =
+            standing::with_options_that_survive_deletion(&actual, &result.configuration, manner);
         merged.configuration = standing::merge(present, &completed).configuration;
         merged.kept.extend(kept);
         Self {

@@ -47,8 +47,13 @@ impl Rollback {
             None => Reach::AllButProtections,
         });
         let lasting = without_restarts(&earlier);
-        let back_to =
-            |old: &Element, reach| between(&present, &as_in_force(old, &present, &earlier), reach);
+        let back_to = |old: &Element, reach| {
+            between(
+                &present,
+                &version_with_effective_option_values(old, &present, &earlier),
+                reach,
+            )
+        };
         let differs = |old: &&Element| {
             !marks::are_alike(&present, old) && !back_to(old, Reach::Everything).is_empty()
         };
@@ -69,7 +74,7 @@ impl Rollback {
                  another node, or choose a version with --list and --to",
             ));
         }
-        if self.to.is_none() && is_hold_last_change(&lasting, &present, old) {
+        if self.to.is_none() && was_feature_level_hold_set_after_target(&lasting, &present, old) {
             return Err(Failure::new(
                 exit::UNSAFE,
                 format!(
@@ -96,8 +101,13 @@ impl Rollback {
     }
 }
 
-/// Whether the hold of the feature level was set after the change that going back to `target` would undo.
-fn is_hold_last_change(earlier: &[&Element], present: &Element, target: &Element) -> bool {
+/// Returns whether the cluster option `hold-feature-level` is on now, but was still off in a configuration version newer than `target`. A
+/// rollback never clears that option, so going back to `target` would undo an older change instead of the latest one.
+fn was_feature_level_hold_set_after_target(
+    earlier: &[&Element],
+    present: &Element,
+    target: &Element,
+) -> bool {
     let is_held = |document: &Element| {
         let configuration = document.child("configuration");
         configuration
@@ -107,9 +117,15 @@ fn is_hold_last_change(earlier: &[&Element], present: &Element, target: &Element
     is_held(present) && skipped.any(|it| !is_held(it))
 }
 
-/// Spells out the options in an earlier version that only another value changes. Where the version lacks one, the last value before
-/// it was in force, or else the default.
-fn as_in_force(version: &Element, present: &Element, earlier: &[Element]) -> Element {
+/// Returns a copy of the earlier configuration `version` that states the values which certain cluster options had at that time.
+///
+/// These are the options that stay in force when deleted, so a rollback can only restore them by setting a value. If `version` lacks such an
+/// option, its value was that of the newest older version that has it, or else the default.
+fn version_with_effective_option_values(
+    version: &Element,
+    present: &Element,
+    earlier: &[Element],
+) -> Element {
     let value =
         |document: &Element, option| lasting::value(document.child("configuration")?, option);
     let (mut spelled, now) = (
@@ -298,7 +314,8 @@ mod tests {
     use super::*;
     use cib::options::cluster::TAKEOVER_WITHOUT_FENCING as OPTION;
 
-    /// The value that a rollback gives the option, from the last of these versions to the one before it.
+    /// Returns the value that `takeover-without-fencing` gets from a rollback by one version. `history` lists the option's value in each
+    /// configuration version, oldest first; `None` means that the option is absent.
     fn restored(history: &[Option<&str>]) -> Option<&'static str> {
         let versions = history.iter().enumerate().rev().map(|(epoch, value)| {
             let mut document = cib::edit::empty_document().with_attr("epoch", epoch.to_string());
@@ -309,7 +326,7 @@ mod tests {
             document
         });
         let versions = Vec::from_iter(versions);
-        let old = as_in_force(&versions[1], &versions[0], &versions[1..]);
+        let old = version_with_effective_option_values(&versions[1], &versions[0], &versions[1..]);
         lasting::value(old.child("configuration").unwrap(), &OPTION)
     }
 
@@ -319,7 +336,8 @@ mod tests {
         assert_eq!(restored(&[None, pair]), Some("wait"));
         assert_eq!(restored(&[Some("nonsense"), pair]), Some("wait"));
         assert_eq!(restored(&[majority, pair]), majority);
-        // Release 0.6.0 has stored versions without an option that was still in force.
+        // Release 0.6.0 could store a version that lacks the option although its earlier value was still in force. A rollback to such a version
+        // must restore that earlier value.
         assert_eq!(restored(&[majority, None, pair]), majority);
         assert_eq!(restored(&[None, None]), None);
     }

@@ -54,9 +54,11 @@ pub(super) fn merge(present: &Element, wanted: &Element) -> Merged {
     }
 }
 
-/// Returns the wanted configuration with the options that outlast their deletion, as the coordinator will keep them, and says which
-/// those are. An invalid value of a file stays, for the checks to refuse.
-pub(super) fn with_lasting(
+/// Predicts what the coordinator will store for `wanted`: some cluster options stay in force when deleted, so it adds them again. Returns that
+/// configuration, and a message for the user about each option that is kept.
+///
+/// If the user's file gives such an option an invalid value, `wanted` is returned unchanged, so that validation rejects the value.
+pub(super) fn with_options_that_survive_deletion(
     present: &Element,
     wanted: &Element,
     manner: Manner,

@@ -18,7 +18,7 @@ pub(super) struct Seen {
     pub(super) cluster: Observed,
     /// The longest outage of each resource that had one. `None`: there is no flight recorder to tell.
     pub(super) downtime_ms: Option<BTreeMap<String, i64>>,
-    /// What to say of each resource whose stop was slow.
+    /// For each resource that was slow to stop, by resource name: a phrase for the report, such as "its stop on alpha took 5 s".
     pub(super) slow_stops: BTreeMap<String, String>,
     pub(super) probes: Vec<Measured>,
     /// The probes that got no answer in the placement `during`, and `after`, each with its error.

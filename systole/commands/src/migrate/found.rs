@@ -53,7 +53,8 @@ pub(super) struct Found {
     pub(super) quorum_device: Vec<String>,
     /// The host of that device, as it is written.
     pub(super) quorum_host: Option<String>,
-    /// The setting of that device, as it is shown, which lets a single node keep the quorum.
+    /// The quorum device's setting `algorithm: lms`, formatted for the migration report, if `corosync.conf` has it. With that algorithm, the
+    /// last running node keeps the quorum.
     pub(super) quorum_for_last_node: Option<String>,
     /// `ha.cf` says that the resources are in a CIB, not in `haresources`.
     pub(super) uses_cib: bool,

@@ -30,9 +30,11 @@ use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 const INTERVAL: &str = "2s";
 /// The first pause before the other nodes are tried again, if the check has failed on all of them.
 const RETRY_AFTER: &str = "30s";
-/// How long the stop of a unit that has failed its check waits for a server that does nothing.
+/// The value for the check agent's parameter `kill_after`. When a systemd unit is stopped after a failed health check, its server is killed once
+/// it has been idle for this long.
 const KILL_AFTER: &str = "10s";
-/// How often a port is asked while nothing suggests trouble.
+/// The value for the check agent's parameter `calm_interval`: the time between test connections to a TCP or UDP port while the server shows no
+/// sign of trouble, such as waiting clients.
 const CALM_INTERVAL: &str = "60s";
 const STOP_TIMEOUT_S: u64 = 20;
 /// The first failure restarts the server, and the second moves it.
@@ -241,7 +243,8 @@ pub(super) fn trial(
         .collect())
 }
 
-/// Returns the value of `--check` that fits a running service whose hang nothing would notice, if its server listens on a port.
+/// Suggests a value for `--check`, based on the port on which the server of the running service `name` listens. Returns `None` if the service's
+/// monitors would already notice a hang, if it is not running, or if no port is found.
 pub(super) fn fitting(
     source: &mut Source,
     document: &Element,
@@ -269,7 +272,7 @@ pub(super) fn fitting(
     )
 }
 
-/// What a clone runs on every node.
+/// Returns the group or primitive inside `main` if `main` is a clone, and otherwise `None`.
 fn cloned(main: &Element) -> Option<&Element> {
     main.children()
         .find(|it| main.name() == "clone" && ["group", "primitive"].contains(&it.name()))

@@ -11,7 +11,7 @@ use client::Failure;
 /// The parameters that an address gets.
 pub(super) const RESETS: &str = "reset_connections";
 pub(super) const REFUSES: &str = "refuse_during_move";
-pub(super) const CORRECTS_UDP: &str = "correct_udp_source";
+pub(super) const CORRECT_UDP_SOURCE_PARAMETER: &str = "correct_udp_source";
 pub(super) const LIFETIME: &str = "preferred_lft";
 
 /// Changes the service with this name. Returns whether any of its addresses now resets connections.

@@ -261,7 +261,7 @@ impl Cleanup {
         source.live()?;
         let document = source.document()?;
         let subject = self.name.as_ref();
-        let subject = subject.map(|name| Subject::of_failure(&document, name));
+        let subject = subject.map(|name| Subject::find_by_name_in_failure_report(&document, name));
         let subject = subject.transpose()?;
         let everything = [String::new()];
         let ids = subject.as_ref().map_or(&everything[..], |s| &s.ids);

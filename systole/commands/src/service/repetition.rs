@@ -5,7 +5,7 @@
 
 use super::{
     check,
-    connections::{CORRECTS_UDP, LIFETIME, REFUSES, RESETS, after_promotion},
+    connections::{CORRECT_UDP_SOURCE_PARAMETER, LIFETIME, REFUSES, RESETS, after_promotion},
     settings::{META, PARAMETERS},
     template::{self, NODE_LIST, ON_MEMBERS, WAIT_FOR_LAST_PRIMARY, is_own_failure_timeout},
     wish::{Template, Wish},
@@ -39,7 +39,7 @@ const ADDED: [(Kind, &str); 13] = [
     (Kind::Meta, MOVE_AFTER_FAILURES.name),
     (Kind::Meta, RESOURCE_STICKINESS.name),
     (Kind::Parameter, hang::TIMEOUT),
-    (Kind::Parameter, CORRECTS_UDP),
+    (Kind::Parameter, CORRECT_UDP_SOURCE_PARAMETER),
     (Kind::Parameter, LIFETIME),
     (Kind::Parameter, ATTEMPT_INTERVAL_WHILE_HEALTHY),
     (Kind::Parameter, KILL_HUNG_SERVER_AFTER),

@@ -52,9 +52,12 @@ impl Subject {
         })
     }
 
-    /// Like `find`, but it also takes the names under which the status reports failures: those of an instance, of a part of a bundle,
-    /// and of a resource that has been deleted.
-    pub(super) fn of_failure(document: &Element, name: &str) -> Result<Self, Failure> {
+    /// Looks up a service or resource by name, like [`Self::find`]. It also accepts the other names under which `systole status` reports
+    /// failures: a clone instance such as `web:0`, a part of a bundle, or a resource that has been deleted from the configuration.
+    pub(super) fn find_by_name_in_failure_report(
+        document: &Element,
+        name: &str,
+    ) -> Result<Self, Failure> {
         Self::find(document, name).or_else(|failure| {
             let view = View::of(document, client::time::now_s());
             let mut all = view.resources.indexed();

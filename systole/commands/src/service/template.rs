@@ -179,7 +179,7 @@ impl Maker<'_> {
             let role = numbered("address", number);
             match self.wish.hetzner {
                 Some(_) => Part::routed_address(&role, address),
-                None if self.wish.is_converted => Part::plain_address(&role, address),
+                None if self.wish.is_converted => Part::keepalived_style_virtual_ip(&role, address),
                 None => Part::address(&role, address),
             }
         })

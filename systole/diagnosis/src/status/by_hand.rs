@@ -43,7 +43,7 @@ pub(super) fn stops(cib: &Element, view: &View) -> Vec<Finding> {
         let option = resource::TARGET_ROLE.name;
         let command = match stopped_service(at) {
             Some(_) => format!("systole service start {name}"),
-            None => undoing::meta_attribute(cib, name, option, "Started"),
+            None => undoing::set_meta_attribute_command(cib, name, option, "Started"),
         };
         let stop = problem(
             format!("{name} is configured to stay stopped (target-role=Stopped): the cluster does not start it."),
@@ -75,7 +75,12 @@ pub(super) fn demotions<'a>(cib: &'a Element, view: &'a View) -> impl Iterator<I
     top.filter(|r| r.promotable && is_kept_unpromoted(r))
         .map(|r| {
             let name = &r.name;
-            let command = undoing::meta_attribute(cib, name, resource::TARGET_ROLE.name, "Started");
+            let command = undoing::set_meta_attribute_command(
+                cib,
+                name,
+                resource::TARGET_ROLE.name,
+                "Started",
+            );
             problem(
                 format!("{name} is configured not to be promoted (target-role=Unpromoted)."),
                 format!("to allow promotion again: {command}"),
@@ -161,7 +166,7 @@ struct Constraint {
     /// What a ban forbids: to run, or to be promoted.
     forbidden: &'static str,
     end: Option<String>,
-    /// The command that removes it.
+    /// The shell command that the status advises for removing this constraint.
     removal: String,
 }
 
@@ -190,7 +195,7 @@ fn constraints_once(cib: &Element, view: &View) -> Vec<Constraint> {
             continue;
         };
         let prefers = id.starts_with(PREFER);
-        let words = moves::removal_command(cib, id);
+        let words = moves::constraint_removal_command(cib, id);
         let removal = Vec::from_iter(words.iter().map(|word| process::shell::typed(word)));
         let names = view.resources.get(resource).zip(view.nodes.get(node));
         found.extend(names.map(|(resource, node)| Constraint {

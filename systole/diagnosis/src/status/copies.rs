@@ -116,7 +116,7 @@ pub(super) fn incomplete(copies: &[Copy]) -> impl Iterator<Item = Problem> {
             .filter(|_| report.state != State::Waiting);
         told.map(of_advice).or(late)
     });
-    // Each copy reports a problem of the whole service in the same words.
+    // Remove duplicates: if a problem affects the whole replicated service, every instance reports it with the same text.
     let mut said = BTreeSet::new();
     all.filter(move |it| said.insert(it.what.clone()))
 }

@@ -21,8 +21,9 @@ pub fn rules(source: &mut Source) -> Option<Rules> {
     Some(crate::reports::ask(source)?.rules)
 }
 
-/// Says what must happen before an option of a higher feature level can take effect.
-pub(super) fn once_level_rises(options: &Options) -> String {
+/// Returns a phrase such as "once all nodes are upgraded", for advice about an option that needs a higher feature level. If `hold-feature-level`
+/// is on, the phrase adds that the user must end that hold, after which no downgrade is possible.
+pub(super) fn feature_level_precondition_text(options: &Options) -> String {
     let (upgraded, name) = ("once all nodes are upgraded", HOLD_FEATURE_LEVEL.name);
     match HOLD_FEATURE_LEVEL.is_on(options.values()) {
         true => format!("{upgraded} and you have ended {name}, which closes the way back"),
@@ -61,7 +62,7 @@ pub(super) fn runs_twice(cib: &Element, view: &View, live: &NodeView) -> Option<
     every_side_serves(view, live).then(|| {
         problem(
             "If the network between the nodes fails, each side starts every resource, so they run twice (fencing is disabled, and no-quorum-policy=ignore).",
-            format!("configure and enable fencing; or, to wait for a person instead: {}", super::undoing::option(cib, &NO_QUORUM_POLICY)),
+            format!("configure and enable fencing; or, to wait for a person instead: {}", super::undoing::delete_option_command(cib, &NO_QUORUM_POLICY)),
         )
     })
 }
@@ -90,7 +91,7 @@ mod tests {
                 r#"<cib><configuration><crm_config><cluster_property_set id="s"><nvpair id="h" name="hold-feature-level" value="{value}"/>
                 </cluster_property_set></crm_config></configuration></cib>"#
             );
-            once_level_rises(&Options::of(&Element::parse(&xml).unwrap(), 0))
+            feature_level_precondition_text(&Options::of(&Element::parse(&xml).unwrap(), 0))
                 .contains("hold-feature-level")
         };
         assert_eq!(["true", "false"].map(names_hold), [true, false]);

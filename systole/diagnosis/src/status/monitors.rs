@@ -1,22 +1,24 @@
-//! The advice to add recurring monitors.
+//! Builds the advice that `systole status` gives for resources without a recurring monitor: `cibadmin` commands that add one.
 
 use cib::{Element, options::operation, value};
 use client::resources::Definition;
 
-/// The most primitives that one piece of advice names.
-const NAMED: usize = 5;
+/// The advice lists commands for at most this many primitives, so that it stays short.
+const MAX_NAMED_PRIMITIVES: usize = 5;
 
-/// The interval of a new monitor, unless another monitor of the primitive has it.
-const INTERVAL_S: u64 = 10;
+/// The interval of the monitor operation that the advice adds. If another monitor of the same primitive already has this interval, the next free
+/// number of seconds is used.
+const DEFAULT_MONITOR_INTERVAL_S: u64 = 10;
 
-/// Returns the advice for these primitives, each with whether its promoted instance is meant.
+/// Returns the advice text, with commands, for adding a monitor operation to each of `primitives`. Each entry is the name of a primitive, and
+/// whether the missing monitor is the one for the Promoted role.
 pub(super) fn advice(cib: &Element, primitives: &[(&str, bool)]) -> String {
-    let first = primitives.iter().take(NAMED);
+    let first = primitives.iter().take(MAX_NAMED_PRIMITIVES);
     let commands = first.map(|(name, is_promoted)| command(cib, name, *is_promoted));
     let which = match primitives.len() {
         ..=1 => String::new(),
-        2..=NAMED => " to each".to_owned(),
-        _ => format!(" to each, beginning with the first {NAMED}"),
+        2..=MAX_NAMED_PRIMITIVES => " to each".to_owned(),
+        _ => format!(" to each, beginning with the first {MAX_NAMED_PRIMITIVES}"),
     };
     format!(
         "add a monitor operation{which}: {}",
@@ -24,7 +26,9 @@ pub(super) fn advice(cib: &Element, primitives: &[(&str, bool)]) -> String {
     )
 }
 
-/// Enables the monitor for that role if there is one. The cluster tells monitors apart by their intervals.
+/// Returns a `cibadmin` command that gives the primitive `name` a recurring monitor, for the Promoted role if `is_promoted`. If a monitor for
+/// the role exists, the command enables it. Otherwise it adds one with an unused interval, because the cluster tells the monitors of a resource
+/// apart by their intervals.
 fn command(cib: &Element, name: &str, is_promoted: bool) -> String {
     let found = Definition::find(cib, name);
     let operations = found.and_then(|it| it.element.child("operations"));
@@ -42,7 +46,9 @@ fn command(cib: &Element, name: &str, is_promoted: bool) -> String {
         Some(id) => format!("id=\"{id}\""),
         None => {
             let is_free = |s: &u64| monitors.iter().all(|op| interval_ms(op) != Some(s * 1_000));
-            let interval_s = (INTERVAL_S..).find(is_free).unwrap_or(INTERVAL_S);
+            let interval_s = (DEFAULT_MONITOR_INTERVAL_S..)
+                .find(is_free)
+                .unwrap_or(DEFAULT_MONITOR_INTERVAL_S);
             let mut id = format!("{name}-monitor");
             while cib
                 .child("configuration")

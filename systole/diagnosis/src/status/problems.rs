@@ -82,7 +82,10 @@ fn stopped_by_options<'a>(cib: &'a Element, view: &'a View) -> impl Iterator<Ite
         };
         problem(
             format!("{which} resources are configured to be stopped ({name})."),
-            format!("to let them run again: {}", undoing::option(cib, setting)),
+            format!(
+                "to let them run again: {}",
+                undoing::delete_option_command(cib, setting)
+            ),
         )
     })
 }
@@ -104,7 +107,7 @@ pub(super) fn whole(
             "The whole cluster is in maintenance mode: failures are neither detected nor recovered.",
             format!(
                 "when the work is done: {}",
-                undoing::option(cib, &cluster::MAINTENANCE_MODE)
+                undoing::delete_option_command(cib, &cluster::MAINTENANCE_MODE)
             ),
         );
         found.push(finding.by(option(cluster::MAINTENANCE_MODE.name, "false")));
@@ -415,7 +418,7 @@ pub(super) fn ignores_quorum(cib: &Element, view: &View) -> Option<Problem> {
         problem(
             "A node that is cut off from the others keeps its resources running (no-quorum-policy=ignore): until it is \
              fenced, they may run twice.",
-            format!("to make it stop everything, as by default: {}", undoing::option(cib, &cluster::NO_QUORUM_POLICY)),
+            format!("to make it stop everything, as by default: {}", undoing::delete_option_command(cib, &cluster::NO_QUORUM_POLICY)),
         )
     })
 }
@@ -430,7 +433,7 @@ pub(super) fn stays_off(view: &View, cib: &Element) -> Option<Problem> {
             format!("A node that is fenced stays off until somebody powers it on ({option}=off)."),
             format!(
                 "to make it reboot, as by default: {}",
-                undoing::option(cib, &cluster::FENCING_ACTION)
+                undoing::delete_option_command(cib, &cluster::FENCING_ACTION)
             ),
         )
     })
@@ -560,7 +563,8 @@ fn unclean(view: &View, cluster: &Cluster, name: &str, running: &[&str]) -> Prob
             seen,
         );
     }
-    // The cluster does not fence its last node (safety.md, 48), and a node that is running cannot be confirmed off.
+    // The last online member needs different advice. The cluster never fences it (safety.md, 48), and the user cannot confirm that it is off
+    // either, because it is still running.
     let mut members = view
         .nodes
         .iter()
@@ -761,7 +765,7 @@ fn node(
             format!("Node {name} is in maintenance: failures there are not detected."),
             format!(
                 "when the work is done: {}",
-                undoing::node_attribute(cib, name, node::MAINTENANCE.name)
+                undoing::delete_node_attribute_command(cib, name, node::MAINTENANCE.name)
             ),
         )
         .by(Edit::Attribute(
@@ -822,13 +826,14 @@ fn left_alone(cib: &Element, r: &Resource) -> Problem {
         r.maintenance
             .then_some((resource::MAINTENANCE.name, "false")),
     );
-    // Maintenance hides whether the resource is unmanaged as well.
-    if !r.maintenance || undoing::is_mentioned(cib, name, is_managed) {
+    // A resource in maintenance always appears as unmanaged, so its status does not show whether `is-managed` is false too. In that case, advise
+    // `is-managed=true` only if the configuration sets that meta attribute.
+    if !r.maintenance || undoing::is_meta_attribute_configured(cib, name, is_managed) {
         settings.push((is_managed, "true"));
     }
     let commands = settings.iter();
-    let commands =
-        commands.map(|(option, value)| undoing::meta_attribute(cib, name, option, value));
+    let commands = commands
+        .map(|(option, value)| undoing::set_meta_attribute_command(cib, name, option, value));
     let finding = problem(
         format!("{name} is not managed: the cluster neither starts, stops nor recovers it."),
         format!(

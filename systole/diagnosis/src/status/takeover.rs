@@ -90,7 +90,7 @@ pub fn of_cluster(
     };
     let mut forecast = scene.forecast();
     if live.level() < Level::SIX && forecast.next.contains("-n takeover-") {
-        let when = super::lost_voters::once_level_rises(&scene.options);
+        let when = super::lost_voters::feature_level_precondition_text(&scene.options);
         forecast.next = format!("{when}, {}", forecast.next);
     }
     Some(forecast)
@@ -155,13 +155,16 @@ impl Scene<'_> {
         let ignores = self.options.no_quorum == NoQuorum::Ignore;
         if let Some(service) = self.stakes.with_data.first().filter(|_| !ignores) {
             let why = format!("nothing can fence it, and {service} counts as having data");
-            return never(&why, self.to_fence() + &self.to_ignore_quorum(service));
+            return never(
+                &why,
+                self.to_fence() + &self.advice_to_ignore_quorum(service),
+            );
         }
         if self.stakes.could_fence && !ignores {
             return never("fencing is disabled", self.to_fence());
         }
         let (mut why, mut commands) = ("nothing can fence it".to_owned(), Vec::new());
-        commands.extend(self.to_continue());
+        commands.extend(self.command_to_continue_without_lost_voter());
         if self.choice != Choice::TwoNode && !ignores {
             commands.push(choose(Choice::TwoNode));
         }
@@ -182,7 +185,7 @@ impl Scene<'_> {
                 self.times.loss_ms,
                 &format!(
                     "{RUNS_TWICE}. A node that boots alone starts nothing. {}",
-                    self.exception()
+                    self.no_takeover_cases_text()
                 ),
                 format!("to wait for you instead: {}", choose(Choice::Majority)),
             ),
@@ -217,11 +220,16 @@ impl Scene<'_> {
             let name = TAKEOVER_WAIT_LIMIT.name;
             text += &format!(" {name} does not apply, because the cluster could fence.");
         }
-        let text = format!("{text} {}", self.exception());
-        after(wait_ms(0), &text, self.to_change_wait(wait_ms(0)))
+        let text = format!("{text} {}", self.no_takeover_cases_text());
+        after(
+            wait_ms(0),
+            &text,
+            self.advice_to_change_takeover_wait(wait_ms(0)),
+        )
     }
 
-    /// The sentence on what running twice would cost, after a space. It is empty if nothing may have data.
+    /// Returns a sentence that warns of damage to data if services run on two nodes at once. It begins with a space, so that it can be appended
+    /// to other text. It is empty if no resource may have data.
     fn harm(&self) -> String {
         match (self.stakes.with_data.first(), self.units()) {
             (Some(service), _) => format!(" That can destroy the data of {service}."),
@@ -232,8 +240,9 @@ impl Scene<'_> {
         }
     }
 
-    /// The sentence on when the cluster waits all the same (safety.md, 27).
-    fn exception(&self) -> String {
+    /// Returns a sentence that tells the user when there is no automatic takeover although it is enabled: when the lost host still answers on
+    /// the network, but its cluster daemons do not (safety.md, 27).
+    fn no_takeover_cases_text(&self) -> String {
         let cases = match self.terms().is_brief() {
             true => format!(
                 "they were killed or hang, or it reboots within {} s and does not start them. After a later boot without them, the services also wait if those daemons had ended before the host fell silent, or if the other nodes' daemons have restarted meanwhile",
@@ -248,8 +257,10 @@ impl Scene<'_> {
         )
     }
 
-    /// The advice for a majority that waits this long. A limit is never advised where it could destroy data, or would not apply.
-    fn to_change_wait(&self, wait_ms: u64) -> String {
+    /// Returns advice on changing how long the majority waits (`wait_ms`) before it takes over the services of a lost node without fencing. If a
+    /// limit on that wait is in force, the advice is how to lift it. Otherwise the advice is to set a limit, or to use fencing where a limit
+    /// could destroy data or would have no effect.
+    fn advice_to_change_takeover_wait(&self, wait_ms: u64) -> String {
         let name = TAKEOVER_WAIT_LIMIT.name;
         if self.terms().limit_in_force_ms().is_some() {
             return format!("to lift the limit: crm_attribute -n {name} -D");
@@ -264,19 +275,25 @@ impl Scene<'_> {
         )
     }
 
-    /// The command without which one node of a pair does not go on alone, if that is needed.
-    fn to_continue(&self) -> Option<String> {
+    /// Returns the command that sets `lost-voter-policy=continue`, which one node of a pair needs in order to go on alone. Returns `None` if
+    /// that policy is already in force.
+    fn command_to_continue_without_lost_voter(&self) -> Option<String> {
         let name = LOST_VOTER_POLICY.name;
         (!self.continues).then(|| format!("crm_attribute -n {name} -v continue"))
     }
 
-    /// The second choice of a pair with data, as the rest of a sentence. It is empty if the pair only has to enable its fencing.
-    fn to_ignore_quorum(&self, service: &str) -> String {
+    /// Returns the alternative to fencing for a pair whose `service` has data: `no-quorum-policy=ignore`, with a warning. The text begins with
+    /// "; or", because it is appended to the advice to set up fencing. It is empty if fencing only has to be enabled.
+    fn advice_to_ignore_quorum(&self, service: &str) -> String {
         if self.stakes.could_fence {
             return String::new();
         }
         let ignore = format!("crm_attribute -n {} -v ignore", NO_QUORUM_POLICY.name);
-        let commands = Vec::from_iter(self.to_continue().into_iter().chain([ignore]));
+        let commands = Vec::from_iter(
+            self.command_to_continue_without_lost_voter()
+                .into_iter()
+                .chain([ignore]),
+        );
         format!(
             "; or, if you accept that a cut of the network can then destroy the data of {service}: {}",
             commands.join(" && ")

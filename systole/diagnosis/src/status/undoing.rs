@@ -1,4 +1,6 @@
-//! The commands that take a setting back. A setting can come from several places, and the command must reach all of them.
+//! Builds the shell commands that `systole status` advises for undoing a setting, such as maintenance mode or `target-role=Stopped`.
+//!
+//! The CIB can hold the same setting in several places, so the commands must cover all of those places.
 
 use crate::verification::retries::meta;
 use cib::{Element, options::Setting};
@@ -8,8 +10,8 @@ use client::{
     resources::{self, Definition},
 };
 
-/// Deletes a cluster option, under both of its names and from every set.
-pub(super) fn option(cib: &Element, option: &Setting) -> String {
+/// Returns a shell command that deletes a cluster option from every property set, under its current name and under its older name.
+pub(super) fn delete_option_command(cib: &Element, option: &Setting) -> String {
     let place = Place::Section("crm_config");
     let commands = option
         .names()
@@ -21,8 +23,8 @@ pub(super) fn option(cib: &Element, option: &Setting) -> String {
     joined(commands).unwrap_or_else(|| format!("crm_attribute -n {} -D", option.name))
 }
 
-/// Deletes an attribute of a node, whether it is permanent or lasts until the next boot.
-pub(super) fn node_attribute(cib: &Element, node: &str, name: &str) -> String {
+/// Returns a shell command that deletes the attribute `name` of a node: the permanent one, the transient one, or both if both are set.
+pub(super) fn delete_node_attribute_command(cib: &Element, node: &str, name: &str) -> String {
     let command = |lifetime| format!("crm_attribute -N {node} -n {name}{lifetime} -D");
     let places = nodes::find(cib, node).into_iter().flat_map(|node| {
         [
@@ -34,16 +36,25 @@ pub(super) fn node_attribute(cib: &Element, node: &str, name: &str) -> String {
     joined(places.map(|(_, lifetime)| command(lifetime))).unwrap_or_else(|| command(""))
 }
 
-/// Gives a meta-attribute this value in a resource, and in each of its parts that says otherwise.
-pub(super) fn meta_attribute(cib: &Element, resource: &str, name: &str, value: &str) -> String {
+/// Returns a shell command that sets the meta attribute `name` to `value` on a resource. The command also sets it on every resource nested
+/// inside, such as a group member, that overrides it with a different value.
+pub(super) fn set_meta_attribute_command(
+    cib: &Element,
+    resource: &str,
+    name: &str,
+    value: &str,
+) -> String {
     let command =
         |id: &str, force: &str| format!("crm_resource -r {id} -m -p {name} -v {value}{force}");
     let found = Definition::find(cib, resource);
     let parts = found.iter().flat_map(|it| it.element.descendants());
     let parts = parts.filter(|it| resources::is_resource(it) && it.id() != Some(resource));
-    let dissenting = parts.filter(|it| own_value(cib, it, name).is_some_and(|own| own != value));
+    let dissenting = parts.filter(|it| {
+        meta_value_of_resource_or_template(cib, it, name).is_some_and(|own| own != value)
+    });
     let dissenting = Vec::from_iter(dissenting.filter_map(Element::id));
-    // Without --force, the tool chooses between a clone and its child.
+    // If the child of a clone has the meta attribute, `crm_resource` may change the child instead of the clone. `--force` makes it change
+    // exactly the resource that is named.
     let is_clone = |it: &Definition| resources::is_clone(it.element);
     let has_choice = found.as_ref().is_some_and(is_clone)
         && (found.iter().flat_map(Definition::children)).any(|it| meta(it, name).is_some());
@@ -54,8 +65,12 @@ pub(super) fn meta_attribute(cib: &Element, resource: &str, name: &str, value: &
     Vec::from_iter(all.map(|id| command(id, " --force"))).join(" && ")
 }
 
-/// The value that a resource or its template sets.
-fn own_value<'e>(cib: &'e Element, resource: &'e Element, name: &str) -> Option<&'e str> {
+/// Returns the value of the meta attribute `name` on the resource itself, or else on its template. Parents and `rsc_defaults` are ignored.
+fn meta_value_of_resource_or_template<'e>(
+    cib: &'e Element,
+    resource: &'e Element,
+    name: &str,
+) -> Option<&'e str> {
     let template = || {
         cib.child("configuration")?
             .find_id(resource.attr("template")?)
@@ -63,10 +78,11 @@ fn own_value<'e>(cib: &'e Element, resource: &'e Element, name: &str) -> Option<
     meta(resource, name).or_else(|| meta(template()?, name))
 }
 
-/// Whether a resource, its template or the defaults of resources mention a meta-attribute.
-pub(super) fn is_mentioned(cib: &Element, resource: &str, name: &str) -> bool {
+/// Returns whether the meta attribute `name` is set, to any value, on the resource, on its template or in `rsc_defaults`.
+pub(super) fn is_meta_attribute_configured(cib: &Element, resource: &str, name: &str) -> bool {
     let defaults = || cib.child("configuration")?.child("rsc_defaults");
-    let own = Definition::find(cib, resource).and_then(|it| own_value(cib, it.element, name));
+    let own = Definition::find(cib, resource)
+        .and_then(|it| meta_value_of_resource_or_template(cib, it.element, name));
     own.or_else(|| meta(defaults()?, name)).is_some()
 }
 

@@ -31,7 +31,8 @@ pub(super) fn show(cluster: &Cluster, wanted: &Links) -> String {
     text(peers, wanted, mtu)
 }
 
-/// Returns each peer that this node does not reach over some link, with the number of that link.
+/// Asks crmd which network links from this node are down. Returns the peer's name and the link number for each such link, or `None` if crmd
+/// cannot be asked.
 fn down_links(view: &NodeView) -> Option<Vec<(NodeName, usize)>> {
     let all = Daemon::connect().ok()?.reports(None).ok()?.links_down;
     let own = all.into_iter().filter(|down| *down.node == *view.node);

@@ -1,16 +1,18 @@
-//! Checks that the cluster's own fencing of nodes that still answer never leaves every member off, with nobody to switch one on.
+//! Checks that fencing for failed resources never leaves the whole cluster powered off.
+//!
+//! That could happen if a node were fenced in the middle of rebooting another node, so that no node is left to switch either on again.
 
 use super::{ActualEvent, Checker};
 use crate::actual_events::Place;
 use std::collections::BTreeSet;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct AllOff {
-    /// The lives that the cluster has ended because a resource failed there.
+pub(super) struct AllNodesOffChecker {
+    /// The nodes, each with its boot number, that the cluster has fenced because a resource failed on them.
     shot: BTreeSet<Place>,
 }
 
-impl Checker for AllOff {
+impl Checker for AllNodesOffChecker {
     fn name(&self) -> &'static str {
         "all-off"
     }
@@ -47,7 +49,16 @@ mod tests {
             by: place("b", 1),
             are_all_off: true,
         };
-        assert!(judge(AllOff::default(), &[shot("a"), shot("b"), left_off()]).is_err());
-        assert_eq!(judge(AllOff::default(), &[shot("a"), left_off()]), Ok(()));
+        assert!(
+            judge(
+                AllNodesOffChecker::default(),
+                &[shot("a"), shot("b"), left_off()]
+            )
+            .is_err()
+        );
+        assert_eq!(
+            judge(AllNodesOffChecker::default(), &[shot("a"), left_off()]),
+            Ok(())
+        );
     }
 }

@@ -88,7 +88,7 @@ pub(crate) fn all() -> Vec<Box<dyn Checker>> {
         Box::<stall_costs::StallCosts>::default(),
         Box::<needless_fencing::NeedlessFencing>::default(),
         Box::<loop_of_shots::LoopOfShots>::default(),
-        Box::<all_off::AllOff>::default(),
+        Box::<all_off::AllNodesOffChecker>::default(),
         Box::<unheard_start::UnheardStart>::default(),
         Box::<unanswered::Unanswered>::default(),
         Box::<growth::Growth>::default(),

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Debug, Default)]
 pub(super) struct NeverActiveTwice {
     active: BTreeMap<String, BTreeSet<(Place, String)>>,
-    /// Until when the options allow each resource to run twice.
+    /// The resources that may run on two nodes at once for now, because the cluster options accept that risk. Each maps to the simulated time at
+    /// which this permission expires.
     excused_until_ms: BTreeMap<String, u64>,
 }
 
@@ -26,7 +27,7 @@ impl NeverActiveTwice {
         Err(format!("{resource} is active on {}", list.join(" and on ")))
     }
 
-    fn end_excuses(&mut self, now_ms: u64) -> Result<(), String> {
+    fn expire_permissions_to_run_twice(&mut self, now_ms: u64) -> Result<(), String> {
         let all = self.excused_until_ms.iter();
         let over = all.filter(|(_, until_ms)| **until_ms <= now_ms);
         for resource in Vec::from_iter(over.map(|(resource, _)| resource.clone())) {
@@ -43,7 +44,7 @@ impl Checker for NeverActiveTwice {
     }
 
     fn see(&mut self, now_ms: u64, event: &ActualEvent) -> Result<(), String> {
-        self.end_excuses(now_ms)?;
+        self.expire_permissions_to_run_twice(now_ms)?;
         match event {
             ActualEvent::Active {
                 place,

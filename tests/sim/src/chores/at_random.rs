@@ -19,7 +19,7 @@ impl World<'_> {
                 }
                 2 => self.unplug(node),
                 0..6 => self.bring_up_some(),
-                _ => self.do_one_of(&Chore::ALL),
+                _ => self.do_random_admin_chore(&Chore::ALL),
             }
             let pause_ms = self.rng.below(PAUSE_MS);
             self.pass(pause_ms);
@@ -35,7 +35,7 @@ impl World<'_> {
     }
 
     /// Chooses the kind first, so that the kinds which fit only one machine get their turn.
-    pub(super) fn do_one_of(&mut self, chores: &[Chore]) {
+    pub(super) fn do_random_admin_chore(&mut self, chores: &[Chore]) {
         let mut possible = self.possible_chores();
         possible.retain(|(chore, _)| chores.contains(chore));
         let mut kinds: Vec<Chore> = possible.iter().map(|(chore, _)| *chore).collect();

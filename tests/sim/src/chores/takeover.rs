@@ -85,7 +85,8 @@ impl World<'_> {
         self.complete_chores();
         self.healed = true;
         self.tell(ActualEvent::Healed);
-        // A failed start stands until a person clears it, as after the other faults.
+        // A failed start keeps a resource off its node until a person cleans up. If a start has failed during this scenario, the simulated
+        // administrator therefore refreshes the resources, as after every other kind of fault.
         if self.failed_starts > failed_starts {
             self.steps.push_back(Step::Ask(refresh(None)));
         }

@@ -1,11 +1,12 @@
-//! The Debian 12 of the machines, and the root from which hosts in namespaces boot.
+//! Installs Debian 12 for the test machines, and builds the root file system for the test hosts that boot in Linux namespaces.
 
 use super::{Result, folder};
 use std::path::{Path, PathBuf};
 use tests::debian::root;
 
-/// What every machine has. What the cluster starts is disabled.
-const COMMON: &str = "\
+/// The setup script that runs in every test machine's Debian; `add` installs packages. It disables the systemd units of services that only the
+/// cluster should start.
+const COMMON_SETUP_SCRIPT: &str = "\
 add iputils-ping iputils-arping psmisc curl nginx-light ipmitool fence-agents resource-agents pacemaker-resource-agents
 systemctl disable nginx logd
 ";
@@ -34,10 +35,16 @@ pub(super) fn root_of_hosts() -> Result<PathBuf> {
 
 /// Fills a folder anew, unless it was made by the same recipe before.
 pub(super) fn keep(dir: &Path, recipe: &str, make: impl FnOnce() -> Result) -> Result {
-    root::keep(dir, &format!("{COMMON}{recipe}"), make)
+    root::keep(dir, &format!("{COMMON_SETUP_SCRIPT}{recipe}"), make)
 }
 
-/// Installs a machine's Debian with these files, and runs a script there, in which `add` installs packages.
+/// Installs Debian 12 into the directory `root`, and adds `files` to it. Then runs the common setup script and `script` inside that system. The
+/// scripts can call the shell function `add` to install packages.
 pub(super) fn install(root: &Path, files: &[(String, String)], script: &str) -> Result {
-    root::install(root, "bookworm", files, &format!("{COMMON}{script}"))
+    root::install(
+        root,
+        "bookworm",
+        files,
+        &format!("{COMMON_SETUP_SCRIPT}{script}"),
+    )
 }

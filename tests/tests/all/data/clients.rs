@@ -25,8 +25,9 @@ impl Site {
         WAIT.until("the client has noticed", || said().contains("ended"));
     }
 
-    /// Runs a command that restarts the address, while a client is connected to a server that is no part of the service.
-    fn assert_other_session_outlasts(&self, command: &str) {
+    /// Asserts that `command`, which restarts the virtual IP on the same node, does not break a TCP connection to an unrelated server. That
+    /// server is reached through the virtual IP, but is not part of the cluster's service.
+    fn assert_unrelated_connection_survives(&self, command: &str) {
         let (lab, node) = (&self.cluster.lab, self.primary());
         let script = lab.share("clients.pl", CLIENTS);
         lab.on(
@@ -79,8 +80,8 @@ fn clients_of_redis_follow_a_move_and_a_loss_of_power() {
         assert!(said.contains("OK") && !said.contains("READONLY"), "{said}");
     });
     redis.wait_for_replicas(2);
-    site.assert_other_session_outlasts("systole service restart db --yes --hold 0");
-    site.assert_other_session_outlasts(
+    site.assert_unrelated_connection_survives("systole service restart db --yes --hold 0");
+    site.assert_unrelated_connection_survives(
         "systole service set db-address cidr_netmask=24 --yes --hold 0",
     );
     redis.wait_for_replicas(2);

@@ -86,7 +86,7 @@ fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
     assert!(is_whole && !counted.is_empty(), "{counted}");
     assert_has(&site.cluster.run(&site.add_command), "db is unchanged");
 
-    // The Sentinel returns, as at a boot. The report alone changes nothing.
+    // Start Redis Sentinel again, as a reboot would. The status must warn about it, but no Redis server may be restarted or change its role.
     let reports = || {
         site.status(first)
             .matches("A Sentinel is connected to db")

@@ -15,7 +15,8 @@ use std::collections::BTreeMap;
 const POINT: i64 = 100;
 /// A stickiness that outweighs every priority with its weights, but not a request to move.
 const UNMOVED: i64 = 200_000;
-/// The score of a node whose scripts are ready. It outweighs the priorities, and the node that has the service always gets it.
+/// The location score for a node that can run its keepalived notify scripts for MASTER without waiting. It outweighs every score from a
+/// priority. The node that runs the service always counts as ready, so this score never moves a service away.
 const READY: i64 = 100_000;
 
 /// When a service leaves a node that is fit for it.
@@ -138,13 +139,18 @@ fn tracking(id: &str, attribute: &str, weight: i64, only: Option<&[&str]>) -> El
     rule.with_child(names.fold(any, Element::with_child))
 }
 
-/// Whether a node that returns could take the service from a healthy one, and must therefore wait until its scripts are ready.
-pub(super) fn waits_for_scripts(service: &Service<'_>) -> bool {
+/// Returns whether a node that comes back must wait until its keepalived notify scripts are ready before it takes the service. That is needed if
+/// the service runs on one node at a time and allows preemption, so that it could be taken from a healthy node.
+pub(super) fn must_wait_for_notify_scripts(service: &Service<'_>) -> bool {
     !service.runs_everywhere && Preemption::of(service) != Preemption::Never
 }
 
-/// The constraint by which a service prefers the nodes on which all these attributes are 1, if there are any.
-pub(super) fn preferring_ready(id: &str, attributes: &[String]) -> Option<Element> {
+/// Builds a location constraint that makes the service `id` prefer the nodes on which all the node attributes in `attributes` are 1. Each
+/// attribute says that a set of notify scripts is ready on the node. Returns `None` if `attributes` is empty.
+pub(super) fn constraint_preferring_ready_nodes(
+    id: &str,
+    attributes: &[String],
+) -> Option<Element> {
     let own = format!("{id}-where-ready");
     let (rule_id, score) = (format!("{own}-rule"), READY.to_string());
     let rule = element("rule", &[("id", &rule_id), ("score", &score)]);

@@ -191,7 +191,7 @@ impl Builder<'_> {
 
     /// Adds a service for each instance and sync group with scripts. Those of the nodes are matched by their order.
     fn notifiers(&mut self, of: &str, service: &Service<'_>, names: &BTreeMap<&Tracker, String>) {
-        let waits = placement::waits_for_scripts(service);
+        let waits = placement::must_wait_for_notify_scripts(service);
         let mut attributes = Vec::new();
         for number in 0.. {
             let mut subjects = service
@@ -204,8 +204,11 @@ impl Builder<'_> {
             let mut own = Vec::from_iter(service.sides.iter().filter_map(|side| {
                 let parameters = match side.notified.get(number) {
                     Some(subject) => notifying(of, side, subject, names),
-                    // A node without scripts must become ready too, or the service would avoid it.
-                    None if waits => without_scripts(notifying(of, side, any, names)),
+                    // This node has no notify scripts, but the service prefers nodes whose "ready" attribute is set. Run the notify agent here
+                    // without scripts, only to set that attribute.
+                    None if waits => {
+                        without_notify_script_parameters(notifying(of, side, any, names))
+                    }
                     None => return None,
                 };
                 Some((side.node, parameters))
@@ -231,7 +234,7 @@ impl Builder<'_> {
                 }
             }
         }
-        if let Some(constraint) = placement::preferring_ready(of, &attributes) {
+        if let Some(constraint) = placement::constraint_preferring_ready_nodes(of, &attributes) {
             self.configuration
                 .child_or_insert("constraints")
                 .push(constraint);
@@ -347,7 +350,7 @@ fn notifying(
     parameters
 }
 
-fn without_scripts(mut parameters: Parameters) -> Parameters {
+fn without_notify_script_parameters(mut parameters: Parameters) -> Parameters {
     let is_of = |script, name| script == name || notify::user_of(script) == Some(name);
     parameters.retain(|(name, _)| !notify::SCRIPTS.iter().any(|it| is_of(*it, *name)));
     parameters

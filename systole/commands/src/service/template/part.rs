@@ -3,7 +3,7 @@
 use crate::{
     configuration::{self as config, ADDRESS_AGENT},
     service::{
-        connections::{CORRECTS_UDP, LIFETIME},
+        connections::{CORRECT_UDP_SOURCE_PARAMETER, LIFETIME},
         settings::MONITOR_INTERVAL_S,
         wish::Wish,
     },
@@ -44,8 +44,9 @@ impl Part {
         }
     }
 
-    /// An address that behaves as it did under keepalived.
-    pub(super) fn plain_address(role: &str, address: &str) -> Self {
+    /// Returns a virtual IP resource with only the address and its netmask set. It lacks the extra parameters of [`Self::address`], so that a
+    /// service converted from keepalived behaves as it did before.
+    pub(super) fn keepalived_style_virtual_ip(role: &str, address: &str) -> Self {
         let (ip, bits) = ip_and_bits(address);
         Self::new(role, ADDRESS_AGENT)
             .with("ip", ip)
@@ -53,9 +54,10 @@ impl Part {
     }
 
     pub(super) fn address(role: &str, address: &str) -> Self {
-        Self::plain_address(role, address)
-            .with(CORRECTS_UDP, "true")
-            // Otherwise the kernel takes an IPv6 address for the node's own connections, and a move ends them.
+        Self::keepalived_style_virtual_ip(role, address)
+            .with(CORRECT_UDP_SOURCE_PARAMETER, "true")
+            // Mark an IPv6 address as deprecated (`preferred_lft=0`). Otherwise the kernel may choose it as the source address of the node's own
+            // outgoing connections, which would break when the address moves to another node.
             .with_any(LIFETIME, address.contains(':').then_some("0"))
     }
 
