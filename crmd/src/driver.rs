@@ -270,7 +270,7 @@ impl Driver {
             }
             Event::MayRejoin { reply } => answer(reply, self.node.may_rejoin()),
             Event::Snapshot { reply } => answer(reply, self.node.snapshot()),
-            Event::View { reply } => answer(reply, self.node.full_view(self.now())),
+            Event::View { reply } => answer(reply, self.node.view_with_reports(self.now())),
             Event::ParametersInUse { reply } => answer(reply, self.node.parameters_in_use()),
             Event::Figures { reply } => answer(reply, self.node.figures(self.now())),
             Event::Recovered => {

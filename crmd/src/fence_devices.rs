@@ -28,8 +28,8 @@ const NOT_RUNNING: i32 = 7;
 
 /// Time within which the fencing daemon has read a new configuration, even on a busy machine.
 const READ_WITHIN: Duration = Duration::from_secs(2);
-/// Time within which a fencing daemon that has ended during a request is back and ready.
-const BACK_WITHIN: Duration = Duration::from_secs(5);
+/// How long a request is retried after the fencing daemon has exited during it. The daemon should have restarted within this time.
+const STONITHD_RESTART_TIMEOUT: Duration = Duration::from_secs(5);
 const ASK_AGAIN: Duration = Duration::from_millis(10);
 
 /// Carries out the actions of stonith resources.
@@ -118,9 +118,10 @@ impl FenceDevices {
     }
 }
 
-/// Repeats a request until the fencing daemon knows the device: it reads a new configuration slightly later
-/// than this daemon, and after a boot it may start later. If the daemon is restarted during the request, as in
-/// every upgrade, that says nothing about the device, so its successor is asked.
+/// Calls `ask` repeatedly, for a limited time, until the fencing daemon knows the fence device.
+///
+/// The fencing daemon reads a new configuration slightly later than crmd does, and may start later after a boot. The request is also
+/// retried if the fencing daemon restarts during it, as in every upgrade, because that does not mean that the device has failed.
 async fn once_known<T, F>(mut ask: impl FnMut() -> F) -> Result<T, Status>
 where
     F: Future<Output = Result<T, Status>>,
@@ -128,11 +129,13 @@ where
     let (mut deadline, mut was_interrupted) = (Instant::now() + READ_WITHIN, false);
     loop {
         let status = match ask().await {
-            Err(status) if status.code() == Code::NotFound || is_interruption(&status) => status,
+            Err(status) if status.code() == Code::NotFound || is_stonithd_unavailable(&status) => {
+                status
+            }
             answer => return answer,
         };
-        if is_interruption(&status) && !was_interrupted {
-            (deadline, was_interrupted) = (Instant::now() + BACK_WITHIN, true);
+        if is_stonithd_unavailable(&status) && !was_interrupted {
+            (deadline, was_interrupted) = (Instant::now() + STONITHD_RESTART_TIMEOUT, true);
         }
         if Instant::now() >= deadline {
             return Err(status);
@@ -141,8 +144,9 @@ where
     }
 }
 
-/// Whether the daemon is stopping or not ready, or the connection has broken. Only a status that this side has made has a source.
-fn is_interruption(status: &Status) -> bool {
+/// Whether a gRPC error means that the fencing daemon is stopping or not ready, or that the connection to it has broken. A broken
+/// connection is recognised by the error's `source`, which only errors created in this process have.
+fn is_stonithd_unavailable(status: &Status) -> bool {
     status.code() == Code::Unavailable || std::error::Error::source(status).is_some()
 }
 
@@ -208,7 +212,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_restart_of_the_daemon_fails_no_monitor() {
+    async fn a_device_monitor_is_retried_when_stonithd_restarts() {
         let broken = Status::from_error(Box::new(io::Error::other("transport error")));
         for interruption in [broken, Status::unavailable("stonithd is stopping")] {
             let absent = Status::not_found("stonithd is not running");

@@ -80,7 +80,8 @@ mod tests {
     fn the_core_reads_the_list_that_is_written_here() {
         let list = links_down::written([("web/01", 1)].into_iter()).unwrap();
         let attributes = [("alpha".into(), links_down::ATTRIBUTE.to_owned(), list)];
-        let reports = crmd_core::v2::Reports::from_attributes(&Default::default(), &attributes);
+        let reports =
+            crmd_core::v2::Reports::from_private_attributes(&Default::default(), &attributes);
         let links = reports.links_down.iter();
         let links = Vec::from_iter(links.map(|it| (&*it.node, &*it.peer, it.link)));
         assert_eq!(links, [("alpha", "web/01", 1)]);

@@ -106,10 +106,10 @@ impl Client {
     /// # Errors
     /// The daemon has stopped or is stopping.
     pub async fn view(&self) -> Result<NodeView, Status> {
-        self.full_view().await.map(NodeView::from)
+        self.view_with_reports().await.map(NodeView::from)
     }
 
-    async fn full_view(&self) -> Result<crmd_core::v2::NodeView, Status> {
+    async fn view_with_reports(&self) -> Result<crmd_core::v2::NodeView, Status> {
         let (reply, answer) = oneshot::channel();
         self.calls.send(Event::View { reply })?;
         let mut view = answer.await.map_err(|_| ending())?;
@@ -431,8 +431,9 @@ impl Local for Client {
 
     async fn state(&self, request: Request<StateRequest>) -> Result<Response<StateReply>, Status> {
         let caller = transport::local::caller(request.extensions())?;
-        let mut view = self.full_view().await?;
-        // The reports name resources and devices, which access control lists may hide from this caller.
+        let mut view = self.view_with_reports().await?;
+        // Give the `reports` field only to root and to the daemon's own user. It names resources and fence devices that access control
+        // lists may hide from other users.
         if !transport::local::is_free(&caller) {
             view.reports = None;
         }

@@ -114,8 +114,11 @@ fn open(settings: &config::Watchdog, is_promised: bool) -> io::Result<Box<dyn De
     }
 }
 
-/// Refuses a watchdog that is not safe, unless an earlier run of the daemon has started it. The cluster then counts on its timer, and
-/// a refusal would either stop that timer or let it reset this host.
+/// Turns a failed safety check of the watchdog into an error, unless an earlier run of the daemon has already started the watchdog
+/// (`is_promised`).
+///
+/// In that case the weakness is only logged, because the cluster already relies on the running timer. Refusing the watchdog would either
+/// stop that timer or let it expire and reset this host.
 fn insist(safety: Result<(), String>, is_promised: bool) -> io::Result<()> {
     match safety {
         Err(weakness) if is_promised => {

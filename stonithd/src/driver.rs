@@ -208,7 +208,7 @@ impl Driver {
                 self.last_client += 1;
                 let client = self.last_client;
                 self.waiting.insert(client, reply);
-                self.fencer.take_job(self.clock.now(), client, job);
+                self.fencer.handle_fence_job(self.clock.now(), client, job);
             }
             Event::Register {
                 registration,

@@ -279,7 +279,10 @@ impl Service {
         Ok(())
     }
 
-    /// Carries out an order. `with_purpose` adds the order's purpose. `is_resumed`: an earlier coordinator may have given the order too.
+    /// Checks that the caller is authorised, executes the fence order, and returns its result.
+    ///
+    /// `with_purpose` turns the request into a [`Job`] by adding the reason for the fencing. `is_resumed` is true if an earlier coordinator
+    /// may already have sent the same order.
     async fn carry_out(
         &self,
         extensions: &Extensions,

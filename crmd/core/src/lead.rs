@@ -130,7 +130,7 @@ impl Lead<'_> {
         self.tolerance_step();
         self.nodes_section();
         self.holds_step();
-        self.show_lasting_options();
+        self.restore_deleted_options_still_in_effect();
         self.watchdogs();
         self.commit_sbd_daemons();
         // This comes last. Only one change of the configuration is in flight, and a hold must not wait behind those of callers.
@@ -197,8 +197,13 @@ impl Lead<'_> {
     fn hand_over_if_better(&mut self) {
         let facts = &self.local.facts;
         let (to, why) = if facts.is_leaving(facts.me()) {
-            // The successor would be the node that is being fenced.
-            if fencing::postponement::needs_leaver(facts.me(), self.local, &self.c.fencing) {
+            // A leaving coordinator keeps its role while it is needed to finish fencing another node. The only node that could become
+            // coordinator instead is the one that is being fenced.
+            if fencing::postponement::must_stay_to_finish_fencing(
+                facts.me(),
+                self.local,
+                &self.c.fencing,
+            ) {
                 return;
             }
             (self.successors(), "it is leaving")

@@ -412,7 +412,8 @@ impl Local {
             self.out.log(Severity::Info, text);
             self.out.push(Command::Campaign);
         }
-        // Every member looks, because it may coordinate later. By then the host may have booted, and would refuse its ports.
+        // Probe the lost node's host now, even if this node is not the coordinator, because it may become the coordinator later. By then
+        // the host may have rebooted and may refuse connections, so it would be too late to observe that the host was down.
         if self.facts.terms().is_brief() && self.facts.roster().is_lost(node) {
             let ms = self.facts.ms();
             self.facts.membership.ask_host(ms, node, &mut self.out);
@@ -478,7 +479,7 @@ impl Local {
         self.power.check(self.facts.me())?;
         self.isolated.check()?;
         self.requests.check()?;
-        self.greetings.check(self.facts.for_addresses())?;
+        self.greetings.check(self.facts.peer_address_context())?;
         self.watchdog
             .check(self.facts.ms(), self.facts.settings.watchdog_timeout_ms)?;
         self.out.check()

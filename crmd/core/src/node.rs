@@ -108,7 +108,9 @@ impl Node {
         self.due_ms = None;
         self.local.quarantine.end();
         let (facts, out) = (&self.local.facts, &mut self.local.out);
-        self.local.quarantine.report(facts.for_quarantine(), out);
+        self.local
+            .quarantine
+            .report(facts.quarantine_context(), out);
         self.local.trust();
         self.local.take_tolerance();
         self.local.peers_changed();
@@ -172,7 +174,10 @@ impl Node {
         self.due_ms = self.next_deadline();
     }
 
-    /// Translates a message that has an earlier form, and removes from it what a remote node may not say.
+    /// Prepares a message from another node for processing, and returns any other input unchanged.
+    ///
+    /// A message in the format of an earlier release is converted to the current format. If the sender is a remote node, whatever it is not
+    /// authorised to send is removed. If nothing is left, the result is [`Input::Tick`].
     fn accepted(&self, input: Input) -> Input {
         let Input::Received { from, message } = input else {
             return input;
@@ -250,11 +255,13 @@ impl Node {
                 }
                 self.local.facts.membership.greeted(&from, &daemon.life);
                 let (facts, out) = (&self.local.facts, &mut self.local.out);
-                if self
-                    .local
-                    .greetings
-                    .greeted(facts.for_addresses(), from, daemon, member, out)
-                {
+                if self.local.greetings.greeted(
+                    facts.peer_address_context(),
+                    from,
+                    daemon,
+                    member,
+                    out,
+                ) {
                     self.local.facts.membership.hurry(self.local.facts.ms());
                 }
             }
@@ -392,7 +399,7 @@ impl Node {
         }
         match message {
             Message::Heartbeat(beat) => self.beat(from, beat),
-            // `accepted` has translated this earlier form.
+            // `Beat` is the old format of a heartbeat. It never gets here, because `Self::accepted` has converted it to `Heartbeat`.
             Message::Beat(_) => {}
             Message::StatusDelta {
                 from: before,
@@ -429,7 +436,7 @@ impl Node {
                 request,
                 ..
             } if self.local.facts.state.is_untrusted() => self.local.quarantine.repair(
-                self.local.facts.for_quarantine(),
+                self.local.facts.quarantine_context(),
                 request_id,
                 &request,
                 &mut self.local.out,
@@ -512,7 +519,7 @@ impl Node {
         let (facts, out) = (&self.local.facts, &mut self.local.out);
         self.local
             .greetings
-            .check_greeting(facts.for_addresses(), from, &beat, out);
+            .check_greeting(facts.peer_address_context(), from, &beat, out);
         let (stamp, first_echo) = (beat.stamp.clone(), beat.echo_ms.is_none());
         let ms = self.local.facts.ms();
         self.local.facts.clocks.hear(ms, from, &beat);
@@ -644,7 +651,11 @@ impl Node {
             _ => {}
         }
         let (facts, out) = (&self.local.facts, &mut self.local.out);
-        if self.local.quarantine.report(facts.for_quarantine(), out) {
+        if self
+            .local
+            .quarantine
+            .report(facts.quarantine_context(), out)
+        {
             // Anything it proposed now would be based on a document that differs from everybody else's.
             self.quarantine_step();
         }
@@ -745,10 +756,11 @@ impl Node {
         facts.membership.restart_silence_clocks(ms, is_given_up);
         self.local.wait_for_late_nodes();
         let facts = &mut self.local.facts;
-        // With fencing, a node that has not been heard yet must get its time to boot.
+        // Without fencing, a new coordinator does not wait for nodes whose resources have already been taken over. With fencing it must
+        // wait, because marking such a node as lost would get it fenced while it may still be booting.
         if !facts.options.fencing {
             for node in facts.state.unproven.nodes() {
-                facts.membership.stop_waiting_for(node);
+                facts.membership.mark_lost_if_reachability_unknown(node);
             }
         }
         self.local.facts.membership.hurry(ms);
@@ -973,12 +985,12 @@ impl Node {
         let members = names.filter_map(|node| {
             self.local
                 .greetings
-                .to_call(self.local.facts.for_addresses(), node)
+                .to_call(self.local.facts.peer_address_context(), node)
         });
         let unknown = self
             .local
             .greetings
-            .unknown_members(self.local.facts.for_addresses());
+            .unknown_members(self.local.facts.peer_address_context());
         members.chain(unknown).cloned().collect()
     }
 
@@ -993,15 +1005,17 @@ impl Node {
         evaluate::version(&self.local.facts.state.cib)
     }
 
-    /// This node's view of itself and the cluster, with what the members report. A remote node does not have their reports.
+    /// Returns this node's view of itself and the cluster, including the [reports](crate::v2::Reports) that the members publish. On a
+    /// remote node, which does not receive those reports, the field `reports` is `None`.
     #[must_use]
-    pub fn full_view(&self, now: Now) -> crate::v2::NodeView {
+    pub fn view_with_reports(&self, now: Now) -> crate::v2::NodeView {
         let released = self.view(now);
         let reports = (!self.is_remote()).then(|| self.local.reports(&released));
         crate::v2::NodeView { released, reports }
     }
 
-    /// [`Self::full_view`] without the reports, which makes it cheaper.
+    /// Returns this node's view of itself and the cluster. It is cheaper than [`Self::view_with_reports`], because it omits the members'
+    /// reports.
     pub fn view(&self, now: Now) -> NodeView {
         NodeView {
             node: self.local.facts.me().to_string(),

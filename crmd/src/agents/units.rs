@@ -33,8 +33,8 @@ type Request = (String, Option<String>);
 #[derive(Debug)]
 struct Watched {
     unit: String,
-    /// The objects of the unit and its parts, once systemd has named them, and whether each has ended. An alias has the object of
-    /// the real unit.
+    /// The D-Bus object paths of the unit and of the units that are `PartOf=` it, each with a flag that is true if that unit has stopped.
+    /// The list is empty until systemd has returned the paths. For an alias, systemd returns the path of the real unit.
     objects: Vec<(OwnedObjectPath, bool)>,
 }
 
@@ -132,7 +132,8 @@ async fn look_up(bus: &Connection, unit: String) -> (String, zbus::Result<Vec<Ow
     let objects = async {
         let own = load(bus, &unit).await?;
         let mut objects = Vec::new();
-        // The regular monitor also finds a part that has failed, so the unit is watched even if its parts cannot be.
+        // Ignore errors in looking up the units that are `PartOf=` this unit, and watch the unit itself anyway. The resource's recurring
+        // monitor still detects a failure of those other units.
         for part in parts(bus, &own).await.unwrap_or_default() {
             objects.extend(load(bus, &part).await);
         }
@@ -154,7 +155,7 @@ async fn load(bus: &Connection, unit: &str) -> zbus::Result<OwnedObjectPath> {
     answer.await?.body().deserialize()
 }
 
-/// The units that are `PartOf=` this one.
+/// Asks systemd for the names of the units that declare `PartOf=` the given unit.
 async fn parts(bus: &Connection, unit: &OwnedObjectPath) -> zbus::Result<Vec<String>> {
     let question = (UNIT, "ConsistsOf");
     let answer = bus.call_method(Some(SYSTEMD), unit, Some(PROPERTIES), "Get", &question);
@@ -180,8 +181,11 @@ fn tell(signal: &Message, watched: &mut BTreeMap<String, Watched>, events: &Even
     }
 }
 
-/// A unit whose main process has failed may be "deactivating" for long. If somebody restarts it instead, the monitor waits for that.
-/// A unit that is made from an init script stays active without a process, and is then called "exited".
+/// Whether a `PropertiesChanged` signal from systemd says that the unit has stopped. Returns `None` if the signal has no `ActiveState`.
+///
+/// "deactivating" counts as stopped, because a unit whose main process has failed can stay in that state for a long time. If the unit is
+/// only being restarted, the monitor operation waits for the restart. The substate "exited" counts too, because a unit that is generated
+/// from an init script stays "active" after its process has gone.
 fn has_ended(signal: &Message) -> Option<bool> {
     let body = signal.body();
     let (_, changed, _): (&str, HashMap<&str, Variant<'_>>, Vec<&str>) = body.deserialize().ok()?;

@@ -1,4 +1,5 @@
-//! The released forms of the commands and of a request, which cannot grow.
+//! The `Command` type as earlier releases published it, and conversions between the old types and their `v2` replacements. Adding a field
+//! or a variant to the old types would break programs that use them.
 
 use crate::{AskId, Call, ClientId, Order, RelayId, Reply, Request, RunId, Severity, v2};
 use cib::fencing::Purpose;
@@ -57,8 +58,8 @@ impl v2::Command {
     }
 }
 
-/// Reads the purpose from the id. Release 0.6.0 names no purpose, and neither does the call by which one fencing daemon relays a request
-/// to another.
+/// Converts a request that does not state its purpose, by deriving the purpose from the prefix or suffix of the request's id. Such requests
+/// come from release 0.6.0, and from another node's fencing daemon that relays a request.
 impl From<Request> for v2::Job {
     fn from(request: Request) -> Self {
         let id = request.whole_intent();

@@ -148,14 +148,15 @@ impl Fencer {
         self.progress(now);
     }
 
-    /// Handles a request for fencing. The reply goes to `client`.
-    pub fn take_job(&mut self, now: Now, client: ClientId, job: Job) {
+    /// Handles a request to fence a node. The result is returned later, as a [`Command::Reply`] addressed to `client`.
+    pub fn handle_fence_job(&mut self, now: Now, client: ClientId, job: Job) {
         self.now_s = now.wall_s;
         self.request(now, client, job);
         self.progress(now);
     }
 
-    /// Does what has become due or possible. It follows every input.
+    /// Runs after every input. Handles expired timeouts, forgets the power-ons that are no longer pending, and starts the fence device
+    /// calls that can now run.
     fn progress(&mut self, now: Now) {
         self.expire(now);
         self.forget_what_is_paid();

@@ -31,7 +31,8 @@ pub enum Input {
     Configuration(cib::Element),
     /// A person changes what is registered with this daemon only. It must pass [`crate::Fencer::check_registration`].
     Register(Registration),
-    /// A request for fencing whose purpose is read from its id. [`crate::Fencer::take_job`] takes one that names its purpose.
+    /// A request to fence a node. The reason for the fencing is derived from the request's id. To state the reason explicitly, call
+    /// [`crate::Fencer::handle_fence_job`] instead.
     Request {
         /// Where the reply goes.
         client: ClientId,
@@ -130,20 +131,21 @@ impl Request {
     }
 }
 
-/// A [`Request`] with its purpose. It dereferences to the request.
+/// A fencing [`Request`] together with the reason for the fencing. It dereferences to the request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Job {
-    /// What is to be done.
+    /// The fencing request, which names the target node and the action.
     pub request: Request,
-    /// Why it is to be done.
+    /// The reason for the fencing, such as a lost node, a failed resource or an administrator's request.
     pub purpose: Purpose,
-    /// The intent of the reboot whose target is to be switched on again, if the sender knows that reboot.
+    /// If this job switches a node on to complete a reboot, the id (`intent`) of that reboot. `None` for any other job, or if the sender
+    /// does not know the reboot.
     pub ends_reboot: Option<String>,
 }
 
 impl Job {
-    /// Gives a request its purpose.
+    /// Creates a job from a fencing request, the reason for the fencing, and the id of the reboot that the job completes, if any.
     #[must_use]
     pub fn new(request: Request, purpose: Purpose, ends_reboot: Option<String>) -> Self {
         Self {

@@ -402,7 +402,7 @@ impl Daemon {
             return Ok(reports);
         }
         match self.request(&Request::PrivateAttributes, limit)? {
-            Response::PrivateAttributes(all) => Ok(Reports::from_attributes(&view, &all)),
+            Response::PrivateAttributes(all) => Ok(Reports::from_private_attributes(&view, &all)),
             other => Err(DaemonError::Answer(format!("{other:?}"))),
         }
     }

@@ -25,13 +25,13 @@ use crate::{
     member::fencing::{Record, backoff::LONGEST_MS},
     membership::Reach,
     message::OrderKind,
-    protocol::compat::orders::id_for_end_of,
+    protocol::compat::orders::power_on_id_for_reboot,
     request::{Refusal, RefusalKind, refused},
     v2::{Entry, FenceOrder, Response},
 };
 use cib::fencing::{Action, Kind, Purpose};
 use operations::{Comeback, Context, Demand, Fencing, Operations};
-use postponement::Postponement;
+use postponement::FencingPostponeReason;
 
 /// Delay after an intent that could not be committed.
 const INTENT_AGAIN_MS: u64 = 200;
@@ -249,7 +249,7 @@ impl Lead<'_> {
         if let Some(outcome) = confirmed.or(known) {
             if was_found_off && order.action() == Action::Reboot && !logs_power {
                 let power_on = FenceOrder {
-                    intent: id_for_end_of(intent),
+                    intent: power_on_id_for_reboot(intent),
                     purpose: Purpose::EndOfReboot,
                     ends_reboot: Some(intent.to_owned()),
                     action: Action::On.to_string(),
@@ -275,10 +275,11 @@ impl Lead<'_> {
             let (operations, cx) = &mut self.operations();
             return operations.call_off(cx, intent, text);
         }
-        // Another fencing may have begun while this intent waited for a successor, or for its commit.
+        // Check again whether this fencing must be postponed. Another fencing may have begun while this one was waiting for a new
+        // coordinator, or for its log entry to be committed.
         if is_decided
             && order.action().fences()
-            && let Some(why) = Postponement::of(&order.target, self.local, &self.c.fencing)
+            && let Some(why) = FencingPostponeReason::of(&order.target, self.local, &self.c.fencing)
         {
             let (operations, cx) = &mut self.operations();
             return operations.call_off(cx, intent, why.reason());

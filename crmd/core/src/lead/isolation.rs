@@ -1,5 +1,7 @@
-//! Lost members that nothing proves down: commits the takeovers without a proof, and tells people of each such member once
-//! (safety.md, 24 and 27).
+//! The coordinator's handling of lost nodes that are not proven to be down (safety.md, 24 and 27).
+//!
+//! If fencing is disabled, the coordinator records in the replicated log when it assumes that such a node's resources have stopped. It also
+//! writes one error message for each such node, and for each lost node that no device can fence.
 
 use super::{RETRY_MS, cycle::planner::Planner, log::proposals::Proposals};
 use crate::{
@@ -20,7 +22,8 @@ pub(super) struct Unproven {
     unfenceable: BTreeSet<NodeName>,
     /// Lost members whose resources count as stopped, without proof.
     taken_for_stopped: BTreeSet<NodeName>,
-    /// Members whose takeover has been proposed, and that have not been admitted since. The entry may be committed at any moment.
+    /// The lost nodes for which this coordinator has proposed an [`Entry::UnprovenTakeover`], which may be committed at any moment. A node
+    /// is removed from this set when it is admitted to the cluster again.
     proposed: BTreeSet<NodeName>,
 }
 
@@ -48,7 +51,8 @@ impl Unproven {
         }
     }
 
-    /// Proposes the record for each lost node whose resources may count as stopped from now on.
+    /// Proposes an [`Entry::UnprovenTakeover`] for each lost, unfenced node whose resources may now be assumed to have stopped. Once that
+    /// log entry is committed, the resources can start on other nodes.
     pub(super) fn record(&mut self, facts: &Facts, proposals: &mut Proposals, out: &mut Outbox) {
         if facts.state.level() < Level::SEVEN {
             return;
@@ -56,7 +60,7 @@ impl Unproven {
         let lost = facts.unfenced().into_iter();
         for node in lost.filter(|node| !facts.is_taken_for_stopped(node)) {
             let member = facts.state.members.get(&node);
-            if let Some(ground) = facts.ground_to_take_over(&node)
+            if let Some(ground) = facts.reason_to_take_over_without_fencing(&node)
                 && let Some(life) = member.and_then(|it| it.admitted.clone())
                 && proposals.is_due(facts.ms(), &node, "unproven takeover", RETRY_MS)
             {
@@ -66,9 +70,11 @@ impl Unproven {
         }
     }
 
-    /// Whether the log says, or may say at any moment, that the resources of a node count as stopped. Nothing may start there before
-    /// the node is admitted again, or the next coordinator would start the same elsewhere without waiting.
-    pub(super) fn bars_starts_on(&self, log: &Replicated, node: &NodeName) -> bool {
+    /// Whether no resource may start on `node`, because a committed or proposed log entry declares that the node's resources have stopped.
+    ///
+    /// The block lasts until the node is admitted to the cluster again. Without it, a later coordinator would trust that entry, and would
+    /// at once start a second copy of the resource on another node.
+    pub(super) fn are_resource_starts_blocked_on(&self, log: &Replicated, node: &NodeName) -> bool {
         log.unproven.ground(node).is_some() || self.proposed.contains(node)
     }
 

@@ -1,13 +1,13 @@
 //! What the coordinator knows to wait for a person. `member/reports/concerns.rs` publishes and alerts it.
 
-use super::{Coordinator, fencing::postponement::Postponement, peers::tolerance};
+use super::{Coordinator, fencing::postponement::FencingPostponeReason, peers::tolerance};
 use crate::{
     document::Standing,
     ids::NodeName,
     member::{
         Local,
         findings::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
-        isolation::other_side::OtherSide,
+        isolation::other_side::PossiblyActiveLostNode,
         reports::concerns::pause_ends,
     },
     view::Waits,
@@ -30,9 +30,9 @@ impl Coordinator {
             found.extend(super::peers::remotes::unconnected(&local.facts, node));
         }
         let facts = &local.facts;
-        let other_sides = OtherSide::all(&facts.state, facts.roster(), &facts.options);
+        let other_sides = PossiblyActiveLostNode::all(&facts.state, facts.roster(), &facts.options);
         let taken_over = other_sides.filter(|it| facts.is_taken_for_stopped(it.node));
-        found.extend(taken_over.map(OtherSide::concern));
+        found.extend(taken_over.map(PossiblyActiveLostNode::concern));
         if found.is_empty() && !self.queries.is_settled() {
             let what = format!(
                 "Not every member has answered {}: nothing is started",
@@ -109,12 +109,13 @@ impl Coordinator {
         Some(finding("fencing", node, CERTAIN_MS, what, next))
     }
 
-    /// A running node whose fencing waits, because the cluster could otherwise be left with every node off.
+    /// Returns a problem report for the cluster status if `node` must be fenced but its fencing is postponed. The cluster postpones fencing
+    /// a running node when that could leave every node switched off.
     fn postponed(&self, local: &Local, node: &NodeName) -> Option<Finding> {
         let is_waiting = self.planner.fence_reasons().contains_key(&**node)
             && !self.fencing.is_against(node)
             && !self.held.is_held_back(node);
-        let why = is_waiting.then(|| Postponement::of(node, local, &self.fencing))??;
+        let why = is_waiting.then(|| FencingPostponeReason::of(node, local, &self.fencing))??;
         let what = format!(
             "{node} must be fenced, but {}: its resources wait",
             why.reason()

@@ -1,4 +1,5 @@
-//! The cycle of ask, decide and carry out, as a member takes part in it: its executor, and what may be running without a history.
+//! A node's part in running resources. The coordinator repeatedly collects the status, runs the scheduler and orders operations. These
+//! modules execute the operations, and track resources that may be running although no operation history shows them.
 
 pub(crate) mod carriers;
 pub(crate) mod executor;

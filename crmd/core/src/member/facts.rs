@@ -480,7 +480,7 @@ impl Facts {
             && !self.is_leaving(node)
     }
 
-    /// Whether a node is leaving the cluster.
+    /// Whether `node` has asked to leave the cluster, which it does by setting its `shutdown` attribute.
     pub(crate) fn is_leaving(&self, node: &NodeName) -> bool {
         self.leaving().is_leaving(node)
     }

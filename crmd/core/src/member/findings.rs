@@ -1,4 +1,5 @@
-//! A problem that a part has found, with the advice for it. `reports/concerns.rs` publishes and alerts the findings that last.
+//! Defines [`Finding`]: a problem that the daemon has detected, together with advice for the administrator. If the problem persists,
+//! `reports/concerns.rs` shows it in the cluster status and sends an alert.
 
 use crate::{ids::NodeName, view::Concern};
 

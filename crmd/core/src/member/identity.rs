@@ -1,4 +1,4 @@
-//! Who this node is.
+//! The identity of the local node: its name, its current boot, and the current run of its daemon.
 
 use crate::{
     entry::Member,

@@ -1,4 +1,4 @@
-//! The replicated state, and how the entries of the log change it.
+//! The state that all members share through the Raft log, and the code that applies committed log entries to that state.
 
 pub(crate) mod evaluate;
 pub(crate) mod recent;

@@ -34,12 +34,12 @@ pub(crate) struct Quarantine {
     declined: Term,
 }
 
-/// This node's log, and who could replace it.
+/// Borrowed state that the quarantine logic reads: this node's replicated state, the members, and the current Raft leader.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Observed<'a> {
     pub(crate) roster: Roster<'a>,
     pub(crate) log: &'a Replicated,
-    /// The Raft leader.
+    /// The current Raft leader, or `None` if this node knows of none.
     pub(crate) leader: Option<&'a NodeName>,
     pub(crate) wall_s: i64,
 }

@@ -41,7 +41,7 @@ struct Open {
     pause_ms: u64,
 }
 
-/// What decides how long a request may wait.
+/// Borrowed state that decides how long a client's request may wait for the coordinator's answer before it times out.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Observed<'a> {
     pub(crate) roster: Roster<'a>,

@@ -61,7 +61,9 @@ impl Local {
             doubts_own_log: facts.permits().has(Restraint::DoubtsOwnLog),
             down_by_word_only: facts.permits().down_by_word_only(),
         };
-        let is_replaced = self.greetings.is_replaced(facts.for_addresses(), from);
+        let is_replaced = self
+            .greetings
+            .is_replaced(facts.peer_address_context(), from);
         let ended_life = if is_replaced { 0 } else { ended_life };
         match facts
             .split_brain
@@ -315,7 +317,7 @@ impl Local {
 
     /// Hands the leadership to any other voter that is up, unless none of them is better off.
     pub(crate) fn hand_over_in_quarantine(&mut self) {
-        if self.quarantine.may_repair(self.facts.for_quarantine()) {
+        if self.quarantine.may_repair(self.facts.quarantine_context()) {
             return;
         }
         let mut others = self.facts.quorum().voter_names();
@@ -405,7 +407,10 @@ impl Local {
             self.facts.me(),
             &self.facts.own.status().attributes,
         ));
-        found.extend(self.greetings.waiting_addresses(self.facts.for_addresses()));
+        found.extend(
+            self.greetings
+                .waiting_addresses(self.facts.peer_address_context()),
+        );
         let (facts, out) = (&self.facts, &mut self.out);
         let lasting = self.concerns.update(facts, found, &mut self.alerts, out);
         self.publish(Attribute::Concerns(lasting));

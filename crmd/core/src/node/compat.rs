@@ -23,8 +23,9 @@ impl Node {
         node
     }
 
-    /// The released form of [`Node::take`]. The core then offers feature level 6 at most, because the released types cannot hold
-    /// the entries of later levels.
+    /// Processes one input, like [`Node::take`], for programs that use the `Input` type of earlier releases.
+    ///
+    /// Calling this method limits the node to feature level 6, because those programs cannot represent the log entries of later levels.
     pub fn handle(&mut self, now: Now, input: Input) {
         self.support_only(self.local.facts.supports.min(Level::SIX));
         self.take(now, input.into());

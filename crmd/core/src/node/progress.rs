@@ -1,4 +1,5 @@
-//! The steps that a node takes after an input, in their order. A part that acts when time has passed names its deadline beside its step.
+//! Lists, in order, the steps that a node runs after every input, such as a message or a timer tick. A step that must also run at a certain
+//! time has a function that returns this deadline, so that the node is woken for it.
 
 use super::Node;
 use crate::member::Local;
@@ -6,14 +7,15 @@ use crate::member::Local;
 /// Limits the rounds in which a node's orders and messages to itself are processed at once.
 const ROUNDS: usize = 1_000;
 
-/// What one part does after an input, and when the node must be woken for that part although no input comes.
+/// One piece of work that the node does after every input. `take` does the work. `deadline` returns the time at which the step must run
+/// again even if no input arrives.
 struct Step {
     take: fn(&mut Node),
     deadline: fn(&Node) -> Option<u64>,
 }
 
 impl Step {
-    /// A step that depends only on the inputs, or for which this node's own heartbeats come often enough.
+    /// Creates a step without a deadline. Use it for work that only reacts to inputs, or that is run often enough by the heartbeat timer.
     const fn of(take: fn(&mut Node)) -> Self {
         Self::timed(take, |_| None)
     }
@@ -23,15 +25,15 @@ impl Step {
     }
 }
 
-/// The steps before the rounds.
+/// The steps that run once after each input, before the repeated steps in [`ROUND`].
 const FIRST: &[Step] = &[
-    Step::timed(Node::membership_step, |node| {
+    Step::timed(Node::check_heartbeat_timeouts, |node| {
         let (facts, first_contact_ms) = (&node.local.facts, first_contact_ms(&node.local));
         Some(facts.membership.deadline(facts.ms(), first_contact_ms))
     }),
     // Before anything is started under a new lease.
     Step::of(|node| node.local.keep_own_lease()),
-    Step::timed(Node::take_delayed_outcomes, |node| {
+    Step::timed(Node::process_due_sbd_fencing_results, |node| {
         node.local.wiring.messages.deadline()
     }),
     Step::of(|node| node.local.fencing().expire_open_orders()),
@@ -49,7 +51,7 @@ const FIRST: &[Step] = &[
     Step::of(|Node { local, .. }| {
         local
             .greetings
-            .step(local.facts.for_addresses(), &mut local.out)
+            .step(local.facts.peer_address_context(), &mut local.out)
     }),
     Step::timed(
         |node| node.local.carriers_step(),
@@ -65,11 +67,11 @@ const FIRST: &[Step] = &[
     Step::timed(Node::dampened_tick, |node| node.local.dampened.deadline()),
     Step::timed(Node::requests_tick, |node| node.local.requests.deadline()),
     Step::timed(Node::quarantine_step, |Node { local, .. }| {
-        local.quarantine.deadline(local.facts.for_quarantine())
+        local.quarantine.deadline(local.facts.quarantine_context())
     }),
 ];
 
-/// The steps of a round. They are repeated for as long as a round leaves something to send.
+/// The steps that run repeatedly after each input, until a pass produces no more status changes or messages to send.
 const ROUND: &[Step] = &[
     Step::of(|node| {
         let facts = &mut node.local.facts;
@@ -91,7 +93,8 @@ const ROUND: &[Step] = &[
         },
         |node| node.coordinator.as_ref()?.deadline(&node.local),
     ),
-    // Not before the coordinator's step: what was found out since must first lead to another decision.
+    // This step publishes which resources may be running here without an operation history. It must run after the coordinator's step, so
+    // that new probe results first cause a new scheduler run.
     Step::timed(
         |node| node.local.tell_unseen(),
         |Node { local, .. }| local.probes.deadline(local.facts.unseen()),
@@ -104,7 +107,7 @@ const ROUND: &[Step] = &[
         |Node { local, .. }| local.power.step(&local.facts.for_power(), &mut local.out),
         |Node { local, .. }| local.power.deadline(&local.facts.for_power()),
     ),
-    // The end of a pause of fencing can let a takeover begin.
+    // Also wake up when a pause of fencing ends, because a takeover that was waiting for fencing may then begin.
     Step::timed(
         |node| node.local.view_change_step(),
         |Node { local, .. }| {
@@ -139,7 +142,7 @@ const ROUND: &[Step] = &[
     }),
 ];
 
-/// The steps after the rounds.
+/// The steps that run once after each input, when the repeated steps in [`ROUND`] have finished.
 const LAST: &[Step] = &[
     Step::of(|node| node.local.beat_if_due()),
     Step::of(|node| node.local.alert_operations()),
@@ -161,38 +164,39 @@ const LAST: &[Step] = &[
 impl Node {
     /// Performs everything that can be done now, until nothing more follows from it.
     pub(super) fn progress(&mut self) {
-        self.take_steps(FIRST);
+        self.run_steps(FIRST);
         for _ in 0..ROUNDS {
-            self.take_steps(ROUND);
+            self.run_steps(ROUND);
             if !self.publish() {
                 break;
             }
         }
-        self.take_steps(LAST);
+        self.run_steps(LAST);
     }
 
-    /// Returns the earliest deadline of all parts.
+    /// Returns the earliest time at which any step must run even if no input arrives.
     pub(super) fn next_deadline(&self) -> Option<u64> {
         let steps = [FIRST, ROUND, LAST].into_iter().flatten();
         steps.filter_map(|step| (step.deadline)(self)).min()
     }
 
-    fn take_steps(&mut self, steps: &[Step]) {
+    fn run_steps(&mut self, steps: &[Step]) {
         for step in steps {
             (step.take)(self);
         }
     }
 
-    /// Notices the members that have been silent for too long.
-    fn membership_step(&mut self) {
+    /// Checks the heartbeat timeouts of the other members, and handles the resulting events, such as the loss of a member.
+    fn check_heartbeat_timeouts(&mut self) {
         let (ms, first_contact_ms) = (self.local.facts.ms(), first_contact_ms(&self.local));
         let (facts, out) = (&mut self.local.facts, &mut self.local.out);
         let events = facts.membership.tick(ms, first_contact_ms, out);
         self.member_events(events);
     }
 
-    /// Handles the results of fencing orders that were held back until now.
-    fn take_delayed_outcomes(&mut self) {
+    /// Processes the successful SBD fencings whose waiting time has now passed. Such a success is held back until the target must have read
+    /// the message on the shared disk and reset itself.
+    fn process_due_sbd_fencing_results(&mut self) {
         let ms = self.local.facts.ms();
         while let Some((intent, outcome)) = self.local.wiring.messages.take_due(ms) {
             self.fence_done(intent, outcome);
@@ -200,7 +204,7 @@ impl Node {
     }
 }
 
-/// Returns how long a member that was never heard may stay silent.
+/// Returns how long this node waits for the first heartbeat of a member before it declares that member lost.
 fn first_contact_ms(local: &Local) -> u64 {
     let facts = &local.facts;
     local
@@ -208,7 +212,7 @@ fn first_contact_ms(local: &Local) -> u64 {
         .first_contact_ms(facts.timeouts(), || facts.may_coordinate())
 }
 
-/// Has the document for the tools assembled anew, if that is due.
+/// Requests a rebuild of the CIB document that the tools read, if that document is out of date and a rebuild is due.
 fn show(local: &mut Local) {
     if std::mem::take(&mut local.facts.membership.has_news) {
         local.showing.outdate();

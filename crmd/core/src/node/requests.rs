@@ -127,7 +127,8 @@ impl Node {
                 self.local.report_left_off(&node, failure);
                 self.local.out.reply(client, Response::Done);
             }
-            // The coordinator passes on a report for another node only as an attribute.
+            // The report that a fenced node stays powered off was made on behalf of another node (`by`). The coordinator can forward it to
+            // that node only as a request to set an attribute, which is the format of feature level 5.
             report @ Request::ReportLeftOff { .. } => {
                 self.client(client, report.written_for(Level::FIVE));
             }
@@ -205,7 +206,7 @@ impl Node {
                 out,
                 ..
             } = &mut self.local;
-            return quarantine.repair(facts.for_quarantine(), request_id, &request, out);
+            return quarantine.repair(facts.quarantine_context(), request_id, &request, out);
         };
         if name == me {
             let origin = Origin {
@@ -236,7 +237,7 @@ impl Node {
                 continue;
             }
             if self.local.requests.asks_in_vain(
-                self.local.facts.for_requests(),
+                self.local.facts.request_timeout_context(),
                 id,
                 self.local.alone_state(),
             ) {
@@ -249,7 +250,7 @@ impl Node {
             }
             self.local
                 .requests
-                .extend_while_fencing(self.local.facts.for_requests(), id);
+                .extend_while_fencing(self.local.facts.request_timeout_context(), id);
             if self.local.requests.has_timed_out(ms, id) {
                 if broken::is(Breakage::AskersAreForgotten) {
                     self.local.requests.close(id);

@@ -29,7 +29,7 @@ impl Cause {
         }
     }
 
-    /// The purpose of an order that carries out an intent with this cause.
+    /// Converts this cause of a fencing to the equivalent [`Purpose`], which is sent to the fencing daemon with the fence order.
     pub(crate) fn purpose(self) -> Purpose {
         match self {
             Self::Request => Purpose::Request,

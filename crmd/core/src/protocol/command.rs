@@ -147,7 +147,8 @@ impl AgentAction {
     }
 }
 
-/// The released form of [`crate::v2::FenceOrder`].
+/// A fence order as earlier releases published it. Adding a field would break programs that use it, so new fields go into
+/// [`crate::v2::FenceOrder`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceOrder {
     /// Committed intent.

@@ -86,8 +86,8 @@ impl Disclosure {
         self.reach.recheck_at_s
     }
 
-    /// Hides in a briefing the secrets that its node may not have. Also lists the files with secrets of every resource that may come to
-    /// the node, so that the node fetches them before a probe or a start.
+    /// Masks the secrets in the briefing `excerpt` that the remote `node` is not allowed to see. Also adds a list of the secret files of
+    /// every resource that may run on that node, so that the node can fetch the files before it probes or starts the resource.
     pub(crate) fn apply_to_briefing(&self, node: &str, level: Level, excerpt: &mut Element) {
         let whole = excerpt.clone();
         let own = BTreeSet::from_iter(self.values(node).chain(deciding_attributes(&whole, node)));
@@ -100,7 +100,7 @@ impl Disclosure {
             (id.as_str(), Vec::from_iter(files))
         });
         if level < Level::SEVEN {
-            return compat::briefing::add_templates(excerpt, &whole, files);
+            return compat::briefing::add_templates_listing_secret_files(excerpt, &whole, files);
         }
         let files = files.flat_map(|(resource, files)| {
             files

@@ -4,7 +4,7 @@
 use crate::{
     attributes::{WITHOUT_QUORUM, WithoutQuorum},
     ids::NodeName,
-    protocol::compat::reports::terms_among,
+    protocol::compat::reports::parse_takeover_settings,
     request::PRIVATE,
     unfenced::Told,
     view::{KEEPS_VOTES, MemberView, NodeView, PLAIN_MAJORITY},
@@ -253,7 +253,7 @@ impl Rules {
         let bare = |name: &'static str| name.trim_start_matches(PRIVATE);
         let plans = attributes.iter().filter(|it| it.1 == bare(WITHOUT_QUORUM));
         Self {
-            unfenced: terms_among(attributes, node),
+            unfenced: parse_takeover_settings(attributes, node),
             slowest: plans.map(|it| WithoutQuorum::read(&it.2)).max(),
             has_plain_majority: value(PLAIN_MAJORITY).is_some(),
             keeps_votes: value(KEEPS_VOTES).and_then(|value| value.parse().ok()),

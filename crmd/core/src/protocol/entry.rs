@@ -88,7 +88,8 @@ pub struct Keys {
     pub generation: u64,
 }
 
-/// A member as the replicated state keeps it. The log's entries have its successor, [`crate::v2::Member`].
+/// A cluster member's name, Raft id and addresses, as the replicated state stores them. Earlier releases published this type, so new fields
+/// go into [`crate::v2::Member`] instead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// Name.

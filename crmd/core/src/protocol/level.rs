@@ -32,7 +32,7 @@ impl Level {
     pub const FIVE: Self = Self(5);
     /// Reboots, takeovers and departures have entries and requests of their own, and a fencing's result says what it has proven.
     pub const SIX: Self = Self(6);
-    /// A takeover without a proof is recorded in the log.
+    /// Feature level 7: the replicated log records when the cluster takes over a lost node's resources without proof that the node is down.
     pub const SEVEN: Self = Self(7);
     /// The highest level that this program supports.
     pub const SUPPORTED: Self = Self::SEVEN;

@@ -27,7 +27,8 @@ pub struct Proof {
     pub by: NodeName,
 }
 
-/// The released form of [`crate::v2::Beat`].
+/// A heartbeat as earlier releases published it. Adding a field would break programs that use it, so new fields go into
+/// [`crate::v2::Beat`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Beat {
     /// Highest term the sender obeys.

@@ -12,7 +12,8 @@ pub const PRIVATE: &str = "private:";
 /// Name prefix of transient attributes that are a node's capacities (`attrd_updater --utilization`).
 pub const UTILIZATION: &str = "#utilization:";
 
-/// The `update-client` of the change by which a restart stops its resource.
+/// The value of the CIB's `update-client` attribute after `crm_resource --restart` has made the change that stops the resource. From it,
+/// the coordinator knows that a start will follow.
 pub const RESTARTING: &str = "crm_resource --restart";
 
 /// Returns the kind of set in which the document shows a transient attribute, and its name there.

@@ -52,16 +52,16 @@ impl Choice {
     }
 }
 
-/// Why the cluster has taken over from a lost node without a proof that the node is down.
+/// The reason why the cluster was allowed to take over a lost node's resources without proof that the node is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Ground {
-    /// The node has no quorum, and the time for its stops has passed.
+    /// The lost node has no quorum, so it must stop its resources, and the cluster has waited long enough for those stops.
     Waited,
-    /// The cluster is a pair with `takeover-without-fencing=two-node`. The node may still be serving.
+    /// The cluster has two nodes and `takeover-without-fencing=two-node`. The lost node may still be running its resources.
     TwoNode,
-    /// `no-quorum-policy` is `ignore`. The node may still be serving.
+    /// The cluster has `no-quorum-policy=ignore`. The lost node may still be running its resources.
     QuorumIgnored,
 }
 
@@ -146,15 +146,18 @@ impl<'a> Terms<'a> {
         Some(cluster::TAKEOVER_WAIT_LIMIT.exact_ms(self.options.values())).filter(|ms| *ms > 0)
     }
 
-    /// The same, unless the cluster could fence. Fencing is then disabled only for a while, and the limit may be a leftover.
+    /// Returns the configured limit on the wait before a takeover without fencing ([`Self::limit_ms`]), if that limit applies.
+    ///
+    /// It does not apply if the cluster has a fence device or a watchdog. Fencing is then probably disabled only temporarily, and the limit
+    /// may be left over from an earlier setup.
     #[must_use]
-    pub fn limit_in_force_ms(self) -> Option<u64> {
+    pub fn effective_takeover_wait_limit_ms(self) -> Option<u64> {
         let could_fence = self.stakes.is_some_and(|it| it.could_fence);
         self.limit_ms().filter(|_| !could_fence)
     }
 
-    /// The same terms if `takeover-without-fencing` were `wait`.
-    pub(crate) fn without_choice(self) -> Self {
+    /// Returns a copy of these takeover rules with `takeover-without-fencing` set to `wait`, so that the wait is not shortened.
+    pub(crate) fn with_unshortened_takeover_wait(self) -> Self {
         Self {
             choice: Choice::Wait,
             ..self
@@ -167,7 +170,7 @@ impl<'a> Terms<'a> {
     pub fn wait_ms(self, times: Times, stops_ms: u64, unseen: u64) -> u64 {
         let budget_ms = times.stop_budget_ms;
         let needed_ms = budget_ms.max(stops_ms) + budget_ms * unseen.min(MOST_UNSEEN_STOPS);
-        match self.limit_in_force_ms() {
+        match self.effective_takeover_wait_limit_ms() {
             Some(limit_ms) => limit_ms.min(times.quiet_ms + needed_ms),
             None if self.is_brief() => times.quiet_ms + budget_ms,
             None => times.quiet_ms + needed_ms,

@@ -7,7 +7,8 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The state of the daemon at one moment, as far as it was released. New fields go into [`crate::v2::NodeView`].
+/// The state of the daemon at one moment, with the fields that earlier releases published. Adding a field would break programs that use
+/// this type, so new fields go into [`crate::v2::NodeView`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeView {
     /// This node.

@@ -1,4 +1,4 @@
-//! The cluster's own fencing never leaves every node off (safety.md, 48).
+//! Tests that the cluster postpones fencing a running node if that fencing could leave every node switched off (safety.md, 48).
 
 #![allow(clippy::unwrap_used, reason = "nothing here but tests")]
 
@@ -10,7 +10,8 @@ use crmd_core::{
     settings::Settings,
 };
 
-/// The coordinator a runs r, and b and c each have a resource of their own. No device answers, and nobody takes the lead.
+/// Sets up the test cluster: resource r runs on node a, the coordinator, and each other node gets a stopped resource named `on-NODE`. The
+/// simulated fence device answers only when a test says so, and no other node ever takes over as coordinator.
 fn serving(mut stage: Stage) -> Stage {
     stage.ask(stage::resource());
     stage.ask(stage::prefers("a"));
@@ -33,7 +34,7 @@ fn three() -> Stage {
     serving(stage)
 }
 
-fn stop_fails_on(stage: &mut Stage, node: &str) {
+fn simulate_failed_stop_on(stage: &mut Stage, node: &str) {
     if node == "a" {
         stage.stuck.insert("r");
         let off = r#"<rsc_location id="off" rsc="r" node="a" score="-INFINITY"/>"#;
@@ -49,8 +50,9 @@ fn stop_fails_on(stage: &mut Stage, node: &str) {
     stage.publish(node);
 }
 
-/// The device reports the last target as off, and never answers the order to switch it on.
-fn switches_off(stage: &mut Stage, node: &str) {
+/// Simulates that the latest fence order has switched `node` off: its heartbeats stop, and the device reports success. The order to switch
+/// the node on again is never answered.
+fn simulate_successful_power_off(stage: &mut Stage, node: &str) {
     stage.heard.remove(node);
     let outcome = FenceOutcome::Confirmed {
         grade: Grade::VerifiedOff,
@@ -75,9 +77,9 @@ fn fence(target: &str) -> Request {
 fn two_nodes_do_not_fence_each_other_at_once() {
     for [first, second] in [["a", "b"], ["b", "a"]] {
         let mut stage = serving(Stage::pair());
-        stop_fails_on(&mut stage, first);
+        simulate_failed_stop_on(&mut stage, first);
         stage.pass(3_000);
-        stop_fails_on(&mut stage, second);
+        simulate_failed_stop_on(&mut stage, second);
         stage.pass(20_000);
         assert_eq!(stage.fenced, [first]);
         let concerns = stage.node.view(stage.moment()).concerns;
@@ -90,10 +92,10 @@ fn two_nodes_do_not_fence_each_other_at_once() {
 #[test]
 fn a_node_is_fenced_only_after_it_has_switched_another_on_again() {
     let mut stage = three();
-    stop_fails_on(&mut stage, "b");
+    simulate_failed_stop_on(&mut stage, "b");
     stage.pass(1_000);
-    stop_fails_on(&mut stage, "a");
-    switches_off(&mut stage, "b");
+    simulate_failed_stop_on(&mut stage, "a");
+    simulate_successful_power_off(&mut stage, "b");
     stage.pass(20_000);
     assert_eq!([&stage.fenced, &stage.opened], [&["b"]; 2]);
 
@@ -112,15 +114,16 @@ fn a_node_is_fenced_only_after_it_has_switched_another_on_again() {
 #[test]
 fn other_nodes_are_fenced_side_by_side_while_the_coordinator_stays_running() {
     let mut stage = three();
-    stop_fails_on(&mut stage, "b");
-    stop_fails_on(&mut stage, "c");
+    simulate_failed_stop_on(&mut stage, "b");
+    simulate_failed_stop_on(&mut stage, "c");
     stage.pass(1_000);
-    stop_fails_on(&mut stage, "a");
+    simulate_failed_stop_on(&mut stage, "a");
     stage.pass(20_000);
     assert_eq!(stage.fenced, ["b", "c"]);
 }
 
-/// A node that has had no quorum may have given an order of its own, which is not in the log.
+/// While a node had no quorum, it may have begun to fence another node. That order is not in the replicated log, but the node must not be
+/// fenced until the order has finished.
 #[test]
 fn a_node_is_not_fenced_while_an_order_of_its_own_is_open() {
     const OPEN_ORDERS: &str = "private:systole-open-orders";
@@ -128,7 +131,7 @@ fn a_node_is_not_fenced_while_an_order_of_its_own_is_open() {
     let status = stage.statuses.entry("b".to_owned()).or_default();
     let orders = r#"{"b-1-1-absent-1:loss":["c",60000]}"#.to_owned();
     status.attributes.insert(OPEN_ORDERS.to_owned(), orders);
-    stop_fails_on(&mut stage, "b");
+    simulate_failed_stop_on(&mut stage, "b");
     stage.pass(10_000);
     assert_eq!(stage.fenced, [""; 0]);
 
@@ -140,12 +143,12 @@ fn a_node_is_not_fenced_while_an_order_of_its_own_is_open() {
     assert_eq!(stage.fenced, ["b"]);
 }
 
-/// Otherwise b would have to switch itself off, and nobody could switch it on again.
+/// Node a must not leave while node b is being fenced. If a left, b would have to switch itself off, and nobody could switch it on again.
 #[test]
 fn the_last_other_node_does_not_leave_during_a_fencing() {
     let has_left = |stage: &Stage| stage.node.replicated().members["a"].left;
     let mut stage = serving(Stage::pair());
-    stop_fails_on(&mut stage, "b");
+    simulate_failed_stop_on(&mut stage, "b");
     stage.pass(1_000);
     assert_eq!(stage.fenced, ["b"]);
     stage.ask(Request::Attribute {
@@ -165,7 +168,7 @@ fn a_node_is_not_fenced_if_the_only_other_one_is_leaving() {
         name: "shutdown".to_owned(),
         value: Some("1".to_owned()),
     });
-    stop_fails_on(&mut stage, "b");
+    simulate_failed_stop_on(&mut stage, "b");
     stage.pass(5_000);
     assert_eq!(stage.fenced, [""; 0]);
 }
@@ -173,7 +176,7 @@ fn a_node_is_not_fenced_if_the_only_other_one_is_leaving() {
 #[test]
 fn a_lost_node_and_a_request_are_not_postponed() {
     let mut stage = three();
-    stop_fails_on(&mut stage, "a");
+    simulate_failed_stop_on(&mut stage, "a");
     stage.pass(3_000);
     stage.ask(fence("b"));
     stage.heard.remove("c");
@@ -184,7 +187,7 @@ fn a_lost_node_and_a_request_are_not_postponed() {
 #[test]
 fn an_order_that_has_waited_for_a_successor_yields_to_a_request() {
     let mut stage = serving(Stage::pair());
-    stop_fails_on(&mut stage, "a");
+    simulate_failed_stop_on(&mut stage, "a");
     stage.pass(500);
     stage.ask(fence("b"));
     stage.pass(20_000);
@@ -207,7 +210,7 @@ fn the_order_of_an_earlier_coordinator_counts_although_it_is_called_off() {
     stage.lead(term + 1);
     stage.pass(1_000);
     assert!(stage.node.replicated().intents.is_empty());
-    stop_fails_on(&mut stage, "a");
+    simulate_failed_stop_on(&mut stage, "a");
     stage.pass(50_000);
     assert!(stage.fenced.is_empty());
     stage.pass(20_000);

@@ -239,7 +239,7 @@ fn the_view_has_in_fields_what_earlier_tools_read_from_attributes() {
         .take(stage.moment(), v2::Input::client(99, request));
     stage.pass(1_000);
 
-    let view = stage.node.full_view(stage.moment());
+    let view = stage.node.view_with_reports(stage.moment());
     let reports = view.reports.clone().unwrap();
     assert_eq!(reports.left_off, [("b".into(), failure)]);
     assert!(reports.rules.unfenced.is_some());
@@ -248,7 +248,7 @@ fn the_view_has_in_fields_what_earlier_tools_read_from_attributes() {
     let Some(request::Response::PrivateAttributes(all)) = stage.answers.pop() else {
         panic!("the attributes are not listed");
     };
-    assert_eq!(v2::Reports::from_attributes(&view, &all), reports);
+    assert_eq!(v2::Reports::from_private_attributes(&view, &all), reports);
 
     let json = json!(view);
     assert_eq!(

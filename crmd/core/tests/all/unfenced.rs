@@ -93,7 +93,7 @@ fn is_recorded(stage: &Stage) -> bool {
     snapshot.contains(r#""unproven":{"b""#)
 }
 
-/// Returns the text of the refusal, if the request is refused.
+/// Sends `request` to the node under test. Returns the error message if the request is refused, and `None` otherwise.
 fn refusal(stage: &mut Stage, request: Request) -> Option<String> {
     stage.answers.clear();
     stage.ask(request);
@@ -104,13 +104,14 @@ fn refusal(stage: &mut Stage, request: Request) -> Option<String> {
     }
 }
 
-fn confirm_b() -> Request {
+fn confirm_node_b_down_request() -> Request {
     let (target, origin) = ("b".into(), "root".to_owned());
     Request::ConfirmDown { target, origin }
 }
 
-/// The node a has taken over from b, which may be serving behind a cut.
-fn parted_pair(choice: Request) -> Stage {
+/// Returns a two-node cluster in which node a has lost node b and has taken over without fencing, so b may still be running resources.
+/// `choice` is the request that sets the option which allows the takeover.
+fn partitioned_pair_after_takeover(choice: Request) -> Stage {
     let mut stage = b_serves(true, vec![choice]);
     stage.apply(Entry::TokenUsed {
         digest: String::new(),
@@ -120,13 +121,13 @@ fn parted_pair(choice: Request) -> Stage {
         witness: false,
     });
     assert!(loses_b(&mut stage).is_some());
-    // The stage does not report the end of its log, so the vote for the generation has to run out.
+    // The test harness never reports where its log ends, so the vote on a new generation cannot complete. Wait until that vote times out.
     stage.founds = false;
     stage.pass(8_000);
     stage
 }
 
-fn new_key() -> Request {
+fn key_rotation_request() -> Request {
     let keys = |other: Option<&str>| Keys {
         key: "old".to_owned(),
         other: other.map(str::to_owned),
@@ -136,8 +137,8 @@ fn new_key() -> Request {
     Request::ChangeKeys { node, from, to }
 }
 
-/// Returns the text of the refusal, if a third node cannot join.
-fn refusal_of_newcomer(stage: &mut Stage) -> Option<String> {
+/// Tries to join a third node to the cluster. Returns the error message if the join is refused, and `None` otherwise.
+fn try_join_and_get_refusal(stage: &mut Stage) -> Option<String> {
     let digest = format!("token-{}", stage.now_ms);
     let token = Request::MakeToken {
         digest: digest.clone(),
@@ -200,7 +201,7 @@ fn the_configuration_shows_the_choice_that_is_in_force() {
         assert_eq!(shown(&stage).as_deref(), Some("two-node"));
     }
 
-    // A coordinator of release 0.6.0 lets the option go.
+    // Simulate a coordinator of release 0.6.0, which commits the deletion of `takeover-without-fencing` without restoring the option.
     let mut new = stage.node.replicated().cib.clone();
     let configuration = new.child_or_insert("configuration");
     configuration
@@ -342,7 +343,7 @@ fn a_takeover_outlasts_its_coordinator_its_options_and_the_silence_of_the_host()
         stage.pass(1_000);
         is_taken_over(&stage)
     }));
-    assert_eq!(refusal(&mut stage, confirm_b()), None);
+    assert_eq!(refusal(&mut stage, confirm_node_b_down_request()), None);
     assert!(!is_recorded(&stage));
 }
 
@@ -376,8 +377,8 @@ fn nothing_starts_on_a_node_before_the_log_says_that_it_is_back() {
 
 #[test]
 fn one_of_a_pair_takes_nothing_that_may_have_data_until_the_other_is_known_to_be_off() {
-    let mut stage = parted_pair(option(CHOICE, "two-node"));
-    // The record counts, and not the options.
+    let mut stage = partitioned_pair_after_takeover(option(CHOICE, "two-node"));
+    // Changing the options after the takeover must not lift the refusals below, which depend on the takeover recorded in the log.
     for (name, value) in [(CHOICE, "wait"), ("no-quorum-policy", "ignore")] {
         assert_eq!(refusal(&mut stage, option(name, value)), None);
     }
@@ -385,7 +386,7 @@ fn one_of_a_pair_takes_nothing_that_may_have_data_until_the_other_is_known_to_be
         let text = refusal(&mut stage, with(resource)).unwrap();
         assert!(text.ends_with("stonith_admin --confirm b"), "{text}");
     }
-    assert_eq!(refusal(&mut stage, confirm_b()), None);
+    assert_eq!(refusal(&mut stage, confirm_node_b_down_request()), None);
     assert_eq!(refusal(&mut stage, with(DISK)), None);
 }
 
@@ -395,28 +396,28 @@ fn a_side_that_may_have_to_meet_another_keeps_its_keys_and_members_and_says_so()
         option(CHOICE, "two-node"),
         option("no-quorum-policy", "ignore"),
     ] {
-        let mut stage = parted_pair(choice);
+        let mut stage = partitioned_pair_after_takeover(choice);
         let is_shown = |stage: &Stage| {
             let concerns = stage.node.view(stage.moment()).concerns;
             concerns.iter().any(|it| it.kind == "unproven")
         };
-        let text = refusal(&mut stage, new_key()).unwrap();
+        let text = refusal(&mut stage, key_rotation_request()).unwrap();
         assert!(text.contains("b may be serving on its own"), "{text}");
-        assert!(refusal_of_newcomer(&mut stage).is_some());
+        assert!(try_join_and_get_refusal(&mut stage).is_some());
         assert!(is_shown(&stage));
 
-        // The cut heals, and b has not rebooted.
+        // The network partition ends: node a hears node b again, and b has not rebooted in the meantime.
         stage.heard.insert("b");
         stage.pass(5_000);
         assert!(!is_shown(&stage));
-        assert_eq!(refusal(&mut stage, new_key()), None);
-        assert_eq!(refusal_of_newcomer(&mut stage), None);
+        assert_eq!(refusal(&mut stage, key_rotation_request()), None);
+        assert_eq!(try_join_and_get_refusal(&mut stage), None);
     }
 }
 
 #[test]
 fn a_side_that_may_have_to_meet_another_can_still_fence_it() {
-    let mut stage = parted_pair(option(CHOICE, "two-node"));
+    let mut stage = partitioned_pair_after_takeover(option(CHOICE, "two-node"));
     for request in [with(DEVICE), option("stonith-enabled", "true")] {
         assert_eq!(refusal(&mut stage, request), None);
     }

@@ -87,7 +87,7 @@ impl Player {
             "end-of" => {
                 let reboot = Some(words[1].to_owned());
                 let job = Job::new(request(&words[3..]), Purpose::EndOfReboot, reboot);
-                self.fencer.take_job(self.now, number(2), job);
+                self.fencer.handle_fence_job(self.now, number(2), job);
                 return self.commands();
             }
             "called" => Input::Called {

@@ -198,7 +198,7 @@ impl Scene<'_> {
             let ms = terms.wait_ms(self.times, stops_ms, unseen);
             ms.max(self.times.loss_ms)
         };
-        let is_cut_short = terms.is_brief() || terms.limit_in_force_ms().is_some();
+        let is_cut_short = terms.is_brief() || terms.effective_takeover_wait_limit_ms().is_some();
         let mut text = match is_cut_short {
             true if wait_ms(0) <= self.times.quiet_ms => {
                 "If it is only cut off, it may not even have begun to stop them by then, so they run twice."
@@ -216,7 +216,7 @@ impl Scene<'_> {
                 " For the coordinator, add {more_s} s, because it may have started what is stopped now."
             );
         }
-        if terms.limit_ms() != terms.limit_in_force_ms() {
+        if terms.limit_ms() != terms.effective_takeover_wait_limit_ms() {
             let name = TAKEOVER_WAIT_LIMIT.name;
             text += &format!(" {name} does not apply, because the cluster could fence.");
         }
@@ -262,7 +262,7 @@ impl Scene<'_> {
     /// could destroy data or would have no effect.
     fn advice_to_change_takeover_wait(&self, wait_ms: u64) -> String {
         let name = TAKEOVER_WAIT_LIMIT.name;
-        if self.terms().limit_in_force_ms().is_some() {
+        if self.terms().effective_takeover_wait_limit_ms().is_some() {
             return format!("to lift the limit: crm_attribute -n {name} -D");
         }
         if !self.stakes.are_low() {

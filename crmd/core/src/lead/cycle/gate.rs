@@ -5,7 +5,7 @@ use crate::{
     history,
     history::without_instance,
     ids::NodeName,
-    lead::{Lead, fencing::postponement::Postponement},
+    lead::{Lead, fencing::postponement::FencingPostponeReason},
     transition::{brings_up, is_fencing},
 };
 use cib::fencing::Action as Fence;
@@ -69,7 +69,10 @@ impl Lead<'_> {
             // What may run there already may have other parameters, and a start would bring up a second instance beside it.
             let may_run = action.operation == "start"
                 && facts.unseen().may_run(&name, without_instance(resource));
-            let is_written_off = self.c.unproven.bars_starts_on(&facts.state, &name);
+            let is_written_off = self
+                .c
+                .unproven
+                .are_resource_starts_blocked_on(&facts.state, &name);
             if may_run || is_written_off || self.c.proposals.is_let_go(&name) {
                 return Some(Obstacle::Node(node));
             }
@@ -156,7 +159,7 @@ impl Lead<'_> {
         let is_due = self.local.backoff.allows(ms, target) && self.c.mass_loss.until_ms() <= ms;
         let is_postponed = || {
             Fence::of(action.fencing()).fences()
-                && Postponement::of(&target.into(), self.local, &self.c.fencing).is_some()
+                && FencingPostponeReason::of(&target.into(), self.local, &self.c.fencing).is_some()
         };
         is_due && !is_held && !is_booting && !is_postponed()
     }

@@ -45,8 +45,8 @@ pub(crate) struct Operations {
     last_intent: u64,
     /// Until when a device may still carry out a command against a node that it has only accepted.
     queued_until_ms: BTreeMap<NodeName, u64>,
-    /// The lives against which an earlier coordinator may have given an order that is called off now, and until when that order may
-    /// still take effect.
+    /// Fence orders that this coordinator has cancelled, but that an earlier coordinator may already have sent to a device. For each target
+    /// node, the value is the number of the targeted life (boot), and the time in milliseconds until which the order may still take effect.
     abandoned: BTreeMap<NodeName, (u64, u64)>,
     /// The fencing daemon of this node does not answer: another node must lead.
     cannot_fence: bool,
@@ -228,8 +228,10 @@ impl Operations {
         self.fencing.values().any(|f| f.target == *node)
     }
 
-    /// The nodes that are being fenced, or that an earlier order may still hit. A guest whose machine has been stopped is not among
-    /// them, because no device is involved.
+    /// Returns the nodes that are being fenced, or that a fence order sent earlier may still switch off.
+    ///
+    /// A fencing whose log entry is not committed yet is included only if `counts_uncommitted` is true. A guest node that is fenced by
+    /// stopping its virtual machine is not included, because no fence device is involved.
     pub(super) fn targets(
         &self,
         roster: &Roster<'_>,

@@ -1,23 +1,24 @@
-//! When the cluster postpones its own fencing of a node that still answers (safety.md, 48).
+//! Decides when the cluster postpones fencing a node that still answers, for example after a failed stop (safety.md, 48).
 //!
-//! A reboot is an "off" and then an "on", which another node has to order. If a stop fails on every node, and all of them are fenced
-//! at once, nobody is left to give that order. A lost node and a person's request are never postponed.
+//! Fencing by reboot switches the node off and then on, and another node has to order both steps. If a stop failed on every node and all
+//! nodes were fenced at once, no node would be left to switch the others on. Fencing a lost node is never postponed, and neither is a
+//! fencing that an administrator has requested.
 
 use super::operations::Operations;
 use crate::{cause::Cause, ids::NodeName, member::Local};
 use std::collections::BTreeSet;
 
-/// Why a node is not fenced yet.
+/// The reason why the cluster postpones fencing a node that still answers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::lead) enum Postponement {
-    /// The node may be carrying out the fencing of this other node.
+pub(in crate::lead) enum FencingPostponeReason {
+    /// The node to be fenced may itself be fencing the node named here, and may still have to switch that node on again.
     Fences(NodeName),
-    /// Every other member is away, is leaving, or is being fenced itself.
+    /// No node would be left to run resources: every other node is absent, is leaving the cluster, or is being fenced too.
     NobodyWouldRemain,
 }
 
-impl Postponement {
-    /// Returns why the cluster must not fence a node now.
+impl FencingPostponeReason {
+    /// Returns the reason why fencing `target` must be postponed, or `None` if the fencing may go ahead now.
     pub(in crate::lead) fn of(
         target: &NodeName,
         local: &Local,
@@ -27,36 +28,44 @@ impl Postponement {
         if !roster.may_return(target) {
             return None;
         }
-        // A failing disk can keep the other intents from ever being committed (safety.md, 37).
+        // Other fencings normally count even before their log entries are committed. But if the target's disk is failing, that disk can
+        // block those commits for ever, so the target's fencing must not wait for them (safety.md, 37).
         let counts_uncommitted = !facts.storage_fails(target);
         let mut being_fenced = operations.targets(&roster, counts_uncommitted);
         being_fenced.remove(target);
 
-        // The coordinator's fencing daemon carries out every order, except one against the coordinator. Any other may carry out that.
+        // Postpone the fencing if the target may be executing another fencing. The coordinator (`me`) executes every fencing of another
+        // node, and any other node may be executing the fencing of the coordinator.
         let me = facts.me();
         let mut fenced = being_fenced.iter();
         if let Some(other) = fenced.find(|other| target == me || *other == me) {
             return Some(Self::Fences(other.clone()));
         }
-        // An order that the target has given without a quorum is not in the log.
+        // The target may have started fencing another node while it had no quorum. Such an order is not in the replicated log, so look for
+        // it in the status that the target publishes.
         let own_orders = facts.statuses().published(target).open_orders();
         if let Some((other, _)) = own_orders.into_values().next() {
             return Some(Self::Fences(other));
         }
-        // After the timeout, the "on" has failed. The log keeps it open, so the nodes that remain can go on trying.
+        // Postpone the fencing if the target has switched a node off for a reboot and has yet to switch it on. Wait no longer than the
+        // fencing timeout: by then the power-on has failed, and the remaining nodes can retry it, because the log still lists the reboot as
+        // unfinished.
         let timeout_ms = facts.fencing_policy().timeout_ms;
         let mut reboots = facts.open_reboots().into_iter();
         if let Some(reboot) = reboots.find(|it| {
             let is_by_target = target == me || it.record.by.as_ref() == Some(target);
-            is_by_target && it.record.target != *target && it.is_younger_than(timeout_ms)
+            is_by_target
+                && it.record.target != *target
+                && it.has_awaited_power_on_for_less_than(timeout_ms)
         }) {
             return Some(Self::Fences(reboot.record.target));
         }
 
-        (!another_stays(target, local, &being_fenced)).then_some(Self::NobodyWouldRemain)
+        (!would_another_node_remain(target, local, &being_fenced))
+            .then_some(Self::NobodyWouldRemain)
     }
 
-    /// Returns the reason as a clause about the target.
+    /// Returns the reason as text for messages such as "NODE must be fenced, but ...". In that text, "it" is the node to be fenced.
     pub(in crate::lead) fn reason(&self) -> String {
         match self {
             Self::Fences(other) => format!("it may have to switch {other} on again first"),
@@ -65,27 +74,33 @@ impl Postponement {
     }
 }
 
-/// Whether a leaving node has to wait, because only it can switch a running node off and on again. If it left, that node would
-/// switch itself off, and stay off.
-pub(in crate::lead) fn needs_leaver(
+/// Whether the node `leaver`, which wants to leave the cluster, must stay because it is the only node that can fence another running node.
+/// If `leaver` left, the other node would have to switch itself off, and nobody could switch it on again.
+pub(in crate::lead) fn must_stay_to_finish_fencing(
     leaver: &NodeName,
     local: &Local,
     operations: &Operations,
 ) -> bool {
     let roster = local.facts.roster();
     let being_fenced = operations.targets(&roster, true);
-    // The target falls silent before the result of its "off" is committed.
+    // A target that is being fenced for a resource failure counts as running even if it no longer answers. It stops answering as soon as it
+    // is switched off, which is before the result of the fencing is committed.
     let was_running = |target: &NodeName| {
         let intent = local.facts.state.intent_against(target);
         let cause = intent.map(|(id, it)| Cause::of(id, target, &it.origin));
         roster.may_return(target) || cause == Some(Cause::Resources)
     };
     let mut others = being_fenced.iter().filter(|target| *target != leaver);
-    others.any(was_running) && !another_stays(leaver, local, &being_fenced)
+    others.any(was_running) && !would_another_node_remain(leaver, local, &being_fenced)
 }
 
-/// Whether a member other than this one can run resources, and is neither leaving nor being fenced.
-fn another_stays(this: &NodeName, local: &Local, being_fenced: &BTreeSet<NodeName>) -> bool {
+/// Whether at least one node other than `this` will remain to run resources. Such a node is online, is not a witness, is not leaving the
+/// cluster, and is not being fenced.
+fn would_another_node_remain(
+    this: &NodeName,
+    local: &Local,
+    being_fenced: &BTreeSet<NodeName>,
+) -> bool {
     let roster = local.facts.roster();
     roster.members.iter().any(|(node, member)| {
         node != this

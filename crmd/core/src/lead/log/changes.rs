@@ -14,7 +14,7 @@ use crate::{
     },
     member::{
         holds::{self, Hold},
-        isolation::other_side::OtherSide,
+        isolation::other_side::PossiblyActiveLostNode,
         peers::remote_rights,
     },
     record::{self, Record, RecordKind},
@@ -302,7 +302,7 @@ impl Lead<'_> {
         let obstacle = self.local.facts.quorum().obstacle_to_switch(cib, &new);
         let obstacle = obstacle.or_else(|| {
             let facts = &self.local.facts;
-            OtherSide::all(&facts.state, facts.roster(), &facts.options)
+            PossiblyActiveLostNode::all(&facts.state, facts.roster(), &facts.options)
                 .find_map(|side| side.objection_to(cib, &new, facts.now.wall_s))
         });
         if let Some(text) = obstacle.or_else(|| self.objection_to_connections(cib, &new)) {

@@ -1,4 +1,7 @@
-//! Keeps the options that outlast their deletion in the configuration ([`cib::lasting`]), so that it shows what is in force.
+//! Keeps certain cluster options, such as `takeover-without-fencing`, visible in the CIB.
+//!
+//! These options stay in effect even if somebody deletes them ([`cib::lasting`]). The coordinator therefore inserts them into the
+//! configuration again, so that the configuration always shows the values in effect.
 
 use crate::{
     command::Severity,
@@ -16,10 +19,12 @@ use cib::{
     },
 };
 
-/// Writes back into the result of a change what stays in force.
+/// Restores in the CIB `new` the cluster options that `change` has deleted or overwritten, but whose values from the CIB `old` stay in
+/// effect.
 ///
 /// # Errors
-/// The change sets nothing but an invalid value, so its author would believe that the old one has ended.
+/// The change directly sets such an option to an invalid value. It is refused, because its author would otherwise believe that the old
+/// value no longer applies.
 pub(super) fn keep(old: &Element, new: &mut Element, change: &CibChange) -> Result<(), Refusal> {
     let Some(present) = old.child("configuration") else {
         return Ok(());
@@ -45,9 +50,11 @@ pub(super) fn keep(old: &Element, new: &mut Element, change: &CibChange) -> Resu
 }
 
 impl Lead<'_> {
-    /// Writes back an option that was deleted while release 0.6.0 or an earlier one was coordinating.
-    pub(in crate::lead) fn show_lasting_options(&mut self) {
-        let Some((option, value)) = unshown(&self.local.facts.state) else {
+    /// Submits a configuration change that restores a cluster option which is still in effect but missing from the CIB. An option can go
+    /// missing if it was deleted while the coordinator ran release 0.6.0 or earlier.
+    pub(in crate::lead) fn restore_deleted_options_still_in_effect(&mut self) {
+        let Some((option, value)) = effective_option_missing_from_cib(&self.local.facts.state)
+        else {
             return;
         };
         if !self.c.work.changes.is_idle() || !self.once("", "lasting option") {
@@ -64,11 +71,12 @@ impl Lead<'_> {
     }
 }
 
-/// An option whose value in force is neither its default nor in the configuration.
-fn unshown(state: &Replicated) -> Option<(Setting, &'static str)> {
+/// Returns a cluster option that is in effect with a non-default value but is missing from the CIB, together with that value.
+fn effective_option_missing_from_cib(state: &Replicated) -> Option<(Setting, &'static str)> {
     let configuration = state.cib.child("configuration")?;
     let choice = state.without_fencing;
-    // Only a cluster that began with a plain majority must have been asked for the other quorum. The status asks the older ones.
+    // Restore `last-man-standing=true` only if an administrator must have set it. That is so in a cluster created at feature level 5 or
+    // later (`waits_out_deadtime`), where the option starts as false. In an older cluster, the status asks the administrator to choose.
     let was_asked = state.waits_out_deadtime && !state.plain_majority;
     let in_force = [
         (!choice.is_wait()).then(|| (TAKEOVER_WITHOUT_FENCING, choice.word())),

@@ -16,7 +16,7 @@ use crate::{
         log::{changes::Changes, proposals::Purpose},
     },
     level::Level,
-    member::{cycle::unseen::BY_OPERATOR, isolation::other_side::OtherSide},
+    member::{cycle::unseen::BY_OPERATOR, isolation::other_side::PossiblyActiveLostNode},
     message::OrderKind,
     recent::Recent,
     record::Record,
@@ -687,7 +687,8 @@ impl Lead<'_> {
 
     fn change_keys(&mut self, origin: Origin, node: NodeName, from: Keys, to: Keys) {
         let facts = &self.local.facts;
-        let other_side = OtherSide::all(&facts.state, facts.roster(), &facts.options).next();
+        let other_side =
+            PossiblyActiveLostNode::all(&facts.state, facts.roster(), &facts.options).next();
         let risk = "the two sides would not accept each other afterwards";
         let obstacle = other_side.map(|side| side.refusal("no key can be renewed", risk));
         let keys = facts.state.keys_of(&node);
@@ -849,10 +850,11 @@ impl Lead<'_> {
             );
             return self.reply(&origin, refused(RefusalKind::Other, text));
         }
-        // A side with most of the members prevails when the sides meet. Any other may have to adopt a log that lacks the newcomer.
+        // Refuse the join if the cluster may be split and this partition does not have most of the members. When the partitions reunite,
+        // this one may have to adopt the other's log, which would not contain the new node.
         let (facts, roster) = (&self.local.facts, self.local.facts.roster());
         let present = roster.members.keys().filter(|it| roster.is_present(it));
-        let other_side = OtherSide::all(&facts.state, roster, &facts.options).next();
+        let other_side = PossiblyActiveLostNode::all(&facts.state, roster, &facts.options).next();
         if let Some(side) = other_side.filter(|_| !roster.is_most_members(present)) {
             let risk = "that side would not know the newcomer afterwards";
             let text = side.refusal("no node can join", risk);

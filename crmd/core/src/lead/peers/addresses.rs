@@ -9,14 +9,14 @@ impl Lead<'_> {
         let moved = members.filter_map(|node| {
             self.local
                 .greetings
-                .unrecorded(self.local.facts.for_addresses(), node)
+                .unrecorded(self.local.facts.peer_address_context(), node)
         });
         for member in moved.cloned().collect::<Vec<_>>() {
             if self.once(&member.node, "addresses")
                 && self
                     .local
                     .facts
-                    .for_addresses()
+                    .peer_address_context()
                     .objection_to(&member)
                     .is_none()
             {

@@ -263,10 +263,12 @@ impl Lead<'_> {
         let Some(member) = self.local.facts.state.members.get(name) else {
             return;
         };
-        // The cluster has gone on without this life, but nothing has ended it. A further admission records that the node is back.
+        // `is_back`: the node has returned without rebooting or being fenced, after the cluster had continued without it. The node still
+        // counts as admitted, but it is admitted once more so that the log records its return.
         let (log, is_in) = (&self.local.facts.state, member.is_active_in(life));
-        let is_back =
-            is_in && (log.lineage.has_left_out(name) || self.c.unproven.bars_starts_on(log, name));
+        let is_back = is_in
+            && (log.lineage.has_left_out(name)
+                || self.c.unproven.are_resource_starts_blocked_on(log, name));
         if is_in && !is_back {
             return;
         }

@@ -33,7 +33,7 @@ impl Lead<'_> {
             .collect();
         let ends_quorum = self.c.full_stop.ends_quorum();
         for name in leaving {
-            if postponement::needs_leaver(&name, self.local, &self.c.fencing) {
+            if postponement::must_stay_to_finish_fencing(&name, self.local, &self.c.fencing) {
                 continue;
             }
             match ends_quorum {

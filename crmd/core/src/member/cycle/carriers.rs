@@ -131,8 +131,8 @@ impl Carriers {
         all.cloned().collect()
     }
 
-    /// Whether a carrier was lost less than the failure timeout ago.
-    pub(crate) fn has_recent_loss(&self) -> bool {
+    /// Whether a network interface of this node lost its carrier (link signal) less than the failure timeout ago, and still has none.
+    pub(crate) fn has_recently_lost_carrier(&self) -> bool {
         self.loss.is_some()
     }
 

@@ -20,7 +20,8 @@ use std::collections::BTreeMap;
 const IS_FREE: &str = "CRM_meta_address_is_free";
 /// The hint that names the addresses that start next on the node, as `ADDRESS` or `ADDRESS%INTERFACE`, separated by spaces.
 const NEXT: &str = "CRM_meta_next_addresses";
-/// The hint for a stop that names the address with which the resource is expected to start again on the same node.
+/// The name of a parameter that is passed to the agent when an IP address resource is stopped. Its value is the IP address with which the
+/// resource is expected to start again on the same node, so that the agent can keep the connections open.
 const RETURNING: &str = "CRM_meta_returning_address";
 /// The most addresses in that hint. The agent probes them all at once.
 const MOST_NEXT: usize = 64;
@@ -44,7 +45,7 @@ enum State {
     FreeSince(u64),
 }
 
-/// What the hints depend on.
+/// The cluster state that decides which hints (extra agent parameters) the start or stop of an IP address resource receives.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Observed<'a> {
     pub(crate) roster: Roster<'a>,
@@ -96,16 +97,19 @@ impl FreeAddresses {
             .is_some_and(|it| matches!(it.state, State::FreeSince(ms) if now_ms < ms + FREE_FOR_MS))
     }
 
-    /// Tells the start of an address that it is free, or else which addresses can be probed with it. Tells a stop what returns.
-    pub(crate) fn add_hints(
+    /// Adds hints, as extra parameters in `agent`, to the start or stop of an IP address resource.
+    ///
+    /// A start is told that no other machine has the address, if that is known. Otherwise it is told which addresses start next, so that
+    /// the agent can check them all for duplicates at once. A stop is told which address is expected to start again on the same node.
+    pub(crate) fn add_ip_agent_hints(
         &self,
         seen: Observed<'_>,
         transition: &Transition,
         action: &Action,
         agent: &mut AgentAction,
     ) {
-        if is_of_address(action, "stop") {
-            let returning = returning_address(seen.cib, transition, action);
+        if is_ip_address_operation(action, "stop") {
+            let returning = ip_restarting_on_same_node(seen.cib, transition, action);
             agent
                 .parameters
                 .extend(returning.map(|it| (RETURNING.to_owned(), it)));
@@ -135,9 +139,15 @@ impl FreeAddresses {
     }
 }
 
-/// The address that a resource is expected to bring up again on the node on which it is being stopped. A person's restart
-/// consists of two changes, so its start is not in the transition of its stop.
-fn returning_address(cib: &Element, transition: &Transition, stop: &Action) -> Option<String> {
+/// Returns the IP address with which the resource that `stop` stops is expected to start again on the same node, if any.
+///
+/// Normally the start is in the same transition. `crm_resource --restart` stops and starts by two separate CIB changes, so that case is
+/// recognised by the CIB's `update-client` attribute instead.
+fn ip_restarting_on_same_node(
+    cib: &Element,
+    transition: &Transition,
+    stop: &Action,
+) -> Option<String> {
     let id = &stop.resource.as_ref()?.id;
     let is_own = |it: &&Action| it.resource.as_ref().is_some_and(|it| it.id == *id);
     let mut starts = transition.actions().filter(is_own);
@@ -151,10 +161,10 @@ fn returning_address(cib: &Element, transition: &Transition, stop: &Action) -> O
 }
 
 fn starts_address(action: &Action) -> bool {
-    is_of_address(action, "start")
+    is_ip_address_operation(action, "start")
 }
 
-fn is_of_address(action: &Action, operation: &str) -> bool {
+fn is_ip_address_operation(action: &Action, operation: &str) -> bool {
     let agent = action
         .resource
         .as_ref()

@@ -12,18 +12,18 @@ use crate::{
     status::Statuses,
 };
 
-/// What this node knows of the live migrations in the cluster.
+/// Borrowed state from which this node answers questions about live migrations of resources, as their source or their target.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Migrations<'a> {
+pub(crate) struct LiveMigrationContext<'a> {
     pub(crate) roster: Roster<'a>,
     pub(crate) statuses: Statuses<'a>,
     pub(crate) executor: &'a Executor,
-    /// How long a member that is not lost may take to answer.
+    /// How long another node may take to answer a query before it counts as lost. The wait for a migration's target is based on this time.
     pub(crate) answer_timeout_ms: u64,
 }
 
 // The target.
-impl Migrations<'_> {
+impl LiveMigrationContext<'_> {
     /// The transition keys of the migrations in progress that this node's journal covers.
     pub(crate) fn expected(&self) -> Vec<String> {
         let histories = self.statuses.others.all().flat_map(|source| {
@@ -66,7 +66,7 @@ impl Migrations<'_> {
 }
 
 // The source.
-impl Migrations<'_> {
+impl LiveMigrationContext<'_> {
     /// When the next migration has waited long enough.
     pub(crate) fn departures_deadline(&self) -> Option<u64> {
         let departures = self.executor.departures();

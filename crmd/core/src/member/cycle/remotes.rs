@@ -12,12 +12,12 @@ use crate::{
 use cib::{Element, fencing::Action};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What this node knows of the remote nodes and their connections.
+/// Borrowed state from which this node answers questions about remote nodes and their connection resources.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Remotes<'a> {
     pub(crate) log: &'a Replicated,
     pub(crate) statuses: Statuses<'a>,
-    /// The nodes that resources connect. Each guest node has the resource that is its machine.
+    /// The remote and guest nodes that have a connection resource. For a guest node, the value is the id of its virtual machine resource.
     pub(crate) connected: &'a BTreeMap<NodeName, Option<String>>,
 }
 

@@ -37,12 +37,12 @@ pub(crate) fn primitive_ids(cib: &Element) -> BTreeSet<String> {
     ids.map(str::to_owned).collect()
 }
 
-/// The names of the configured resources, and what each node is known to run.
+/// Borrowed state for recognising resources that were renamed or deleted: the configured resource ids, and what each node is known to run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Names<'a> {
     pub(crate) log: &'a Replicated,
     pub(crate) statuses: Statuses<'a>,
-    /// The result of [`primitive_ids`] for the present configuration.
+    /// The ids of all primitive resources in the current configuration, as [`primitive_ids`] returns them.
     pub(crate) primitives: &'a BTreeSet<String>,
     pub(crate) wall_s: i64,
 }

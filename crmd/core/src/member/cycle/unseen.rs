@@ -4,7 +4,7 @@
 //! As long as they are unsettled, every other node is told: nobody may take the missing history for a stopped resource
 //! (safety.md, 8).
 
-use super::{migrations::Migrations, renamed::Names};
+use super::{migrations::LiveMigrationContext, renamed::Names};
 use crate::{
     broken::{self, Breakage},
     command::AgentAction,
@@ -81,14 +81,14 @@ impl ProbeTimer {
     }
 }
 
-/// What may run without a history, on this node and on the others.
+/// Borrowed state for finding the resources that may be running on a node although that node has no operation history for them.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Unseen<'a> {
-    pub(crate) migrations: Migrations<'a>,
+    pub(crate) migrations: LiveMigrationContext<'a>,
     pub(crate) names: Names<'a>,
     pub(crate) own: &'a Own,
     pub(crate) options: &'a Options,
-    /// This node has asked to leave the cluster.
+    /// True if this node has asked to leave the cluster, for example because it is shutting down.
     pub(crate) is_leaving: bool,
     pub(crate) is_exiting: bool,
 }

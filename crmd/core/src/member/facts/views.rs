@@ -1,11 +1,15 @@
-//! The narrow views of the facts that the parts below `facts` are given. This file only selects; the parts decide.
+//! Accessors that borrow selected fields of [`Facts`], a node's whole knowledge of the cluster, as small structs.
+//!
+//! Each lower-level module receives such a struct, so that it does not depend on `Facts` itself. This file contains no decisions.
 
 use super::Facts;
 use crate::{
     ids::NodeName,
     member::{
         Restraint,
-        cycle::{migrations::Migrations, remotes::Remotes, renamed::Names, unseen::Unseen},
+        cycle::{
+            migrations::LiveMigrationContext, remotes::Remotes, renamed::Names, unseen::Unseen,
+        },
         fencing::{
             access::Access,
             evidence::Proofs,
@@ -22,7 +26,7 @@ use crate::{
         },
         peers::{
             addresses, clocks::Dates, feature_level::Levels, leaving::Leaving, roster::Roster,
-            timeouts::Timeouts,
+            timeouts::MembershipTimeouts,
         },
         quarantine,
         quorum::Quorum,
@@ -84,10 +88,10 @@ impl Facts {
     }
 }
 
-// For the peers, the requests and the quarantine.
+// These accessors borrow the fields that the modules `peers`, `requests` and `quarantine` need.
 impl Facts {
-    pub(crate) fn timeouts(&self) -> Timeouts<'_> {
-        Timeouts {
+    pub(crate) fn timeouts(&self) -> MembershipTimeouts<'_> {
+        MembershipTimeouts {
             roster: self.roster(),
             log: &self.state,
             options: &self.options,
@@ -120,14 +124,14 @@ impl Facts {
         }
     }
 
-    pub(crate) fn for_addresses(&self) -> addresses::Observed<'_> {
+    pub(crate) fn peer_address_context(&self) -> addresses::Observed<'_> {
         addresses::Observed {
             roster: self.roster(),
             log: &self.state,
         }
     }
 
-    pub(crate) fn for_requests(&self) -> requests::Observed<'_> {
+    pub(crate) fn request_timeout_context(&self) -> requests::Observed<'_> {
         requests::Observed {
             roster: self.roster(),
             log: &self.state,
@@ -136,7 +140,7 @@ impl Facts {
         }
     }
 
-    pub(crate) fn for_quarantine(&self) -> quarantine::Observed<'_> {
+    pub(crate) fn quarantine_context(&self) -> quarantine::Observed<'_> {
         quarantine::Observed {
             roster: self.roster(),
             log: &self.state,
@@ -146,10 +150,10 @@ impl Facts {
     }
 }
 
-// For the cycle.
+// These accessors borrow the fields that the modules in `member::cycle`, which run resources, need.
 impl Facts {
-    pub(crate) fn migrations(&self) -> Migrations<'_> {
-        Migrations {
+    pub(crate) fn migrations(&self) -> LiveMigrationContext<'_> {
+        LiveMigrationContext {
             roster: self.roster(),
             statuses: self.statuses(),
             executor: &self.executor,

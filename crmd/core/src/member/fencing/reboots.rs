@@ -11,7 +11,7 @@ use crate::{
     ids::NodeName,
     input::{DeviceSays, FenceOutcome},
     member::peers::roster::Roster,
-    protocol::compat::orders::id_for_end_of,
+    protocol::compat::orders::power_on_id_for_reboot,
     state::Intent,
     v2::Entry,
 };
@@ -104,13 +104,13 @@ pub(crate) struct Reboot {
     pub(crate) life_number: u64,
     /// Why it needs no "on" any more, whatever has become of the order.
     moot: Option<&'static str>,
-    /// The time since the "off".
+    /// The seconds since fencing switched the node off.
     age_s: u64,
 }
 
 impl Reboot {
-    /// Whether it still needs its "on", and its "off" was less than this time ago.
-    pub(crate) fn is_younger_than(&self, limit_ms: u64) -> bool {
+    /// Whether the rebooted node still has to be switched on, and was switched off less than `limit_ms` ago.
+    pub(crate) fn has_awaited_power_on_for_less_than(&self, limit_ms: u64) -> bool {
         self.moot.is_none() && self.age_s.saturating_mul(1_000) < limit_ms
     }
 }
@@ -194,7 +194,7 @@ impl PowerOns {
     pub(crate) fn keep(&mut self, open: &[Reboot]) {
         let is_open = |order: &String| {
             open.iter()
-                .any(|r| id_for_end_of(&r.record.intent) == *order)
+                .any(|r| power_on_id_for_reboot(&r.record.intent) == *order)
         };
         self.attempts.retain(|order, _| is_open(order));
         self.questions.retain(|order, _| is_open(order));
@@ -202,7 +202,9 @@ impl PowerOns {
 
     /// What is known of the target's power, if its devices have been asked.
     pub(crate) fn look(&self, reboot: &Reboot) -> Option<Look> {
-        let question = self.questions.get(&id_for_end_of(&reboot.record.intent));
+        let question = self
+            .questions
+            .get(&power_on_id_for_reboot(&reboot.record.intent));
         question.map(|it| it.look)
     }
 
@@ -214,7 +216,7 @@ impl PowerOns {
             look: Look::Open,
         };
         self.questions
-            .insert(id_for_end_of(&reboot.record.intent), question);
+            .insert(power_on_id_for_reboot(&reboot.record.intent), question);
     }
 
     /// Takes what the devices say of a node.
@@ -232,7 +234,7 @@ impl PowerOns {
 
     fn of(&self, reboot: &Reboot) -> Option<Attempt> {
         self.attempts
-            .get(&id_for_end_of(&reboot.record.intent))
+            .get(&power_on_id_for_reboot(&reboot.record.intent))
             .copied()
     }
 
@@ -249,7 +251,7 @@ impl PowerOns {
             is_first: self.of(reboot).is_none(),
         };
         self.attempts
-            .insert(id_for_end_of(&reboot.record.intent), attempt);
+            .insert(power_on_id_for_reboot(&reboot.record.intent), attempt);
     }
 
     /// Takes an outcome, if it belongs to one of these orders.

@@ -1,7 +1,7 @@
-//! What the cluster refuses and reports while a lost member may be serving on its own, behind a cut of the network (safety.md, 33).
+//! Guards for the time in which a lost node may still be running resources in another network partition (safety.md, 33).
 //!
-//! It refuses what would lose data meanwhile, and what would keep the two sides from meeting again. It never refuses fencing,
-//! because fencing ends the doubt.
+//! During that time, the cluster shows a warning. It refuses changes that could lose data, or that would prevent the two partitions from
+//! reuniting. It never refuses fencing, because fencing makes certain that the lost node is down.
 
 use crate::{
     ids::NodeName,
@@ -15,22 +15,22 @@ use crate::{
 use cib::Element;
 use scheduler::{NoQuorum, Options, view::View};
 
-/// A member that may be serving on its own.
+/// A lost node that has not been fenced, and that may still be running resources in another network partition.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct OtherSide<'a> {
+pub(crate) struct PossiblyActiveLostNode<'a> {
     pub(crate) node: &'a NodeName,
     ground: Ground,
 }
 
-impl<'a> OtherSide<'a> {
-    /// Returns all such members.
+impl<'a> PossiblyActiveLostNode<'a> {
+    /// Returns every lost node that the cluster has continued without, and that may still be running resources in another partition.
     pub(crate) fn all(
         log: &'a Replicated,
         roster: Roster<'a>,
         options: &'a Options,
     ) -> impl Iterator<Item = Self> {
-        // A generation that has begun without a proof is not always followed by a record: the lost host may still answer, and
-        // below feature level 7 there are no records.
+        // The log does not always have an `UnprovenTakeover` entry for a node that the cluster has continued without. The entry is missing
+        // while the lost host still answers probes, and below feature level 7. For such a node, derive the reason from the cluster options.
         let unrecorded = move |node: &NodeName| {
             let is_active = roster.members.get(node).is_some_and(|it| it.is_active());
             let is_left_out = !options.fencing && is_active && log.lineage.has_left_out(node);
@@ -47,13 +47,17 @@ impl<'a> OtherSide<'a> {
         })
     }
 
-    /// Returns the text of a refusal. `refused` says what is refused, and `risk` what would happen otherwise.
+    /// Builds the error message for a request that is refused because this lost node may still be running resources. `refused` says what is
+    /// refused, and `risk` says what could happen if it were allowed.
     pub(crate) fn refusal(self, refused: &str, risk: &str) -> String {
         let (node, remedy) = (self.node, self.remedy());
         format!("{refused} while {node} may be serving on its own, because {risk}: {remedy}")
     }
 
-    /// Returns why a configuration is refused, if it adds a resource with which the cluster would not have taken over.
+    /// Returns an error message if the change from the CIB `old` to the CIB `new` must be refused.
+    ///
+    /// After a takeover under `takeover-without-fencing=two-node`, no resource that may store data can be added, because both nodes could
+    /// then run that resource.
     pub(crate) fn objection_to(self, old: &Element, new: &Element, now_s: i64) -> Option<String> {
         if self.ground != Ground::TwoNode {
             return None;
@@ -74,7 +78,7 @@ impl<'a> OtherSide<'a> {
         Some(self.refusal(&refused, risk))
     }
 
-    /// Returns the problem that the status shows once the resources of the member have been taken over.
+    /// Returns the warning for the cluster status that this lost node is not proven to be off, so that its resources may be running twice.
     pub(crate) fn concern(self) -> Finding {
         let node = self.node;
         let what = format!(

@@ -73,15 +73,16 @@ enum Fate {
     /// The node has stopped them by this time, provided that nothing on its host answers. While the host is up without
     /// its daemons, nobody stops anything there.
     StopsBy(u64),
-    /// The node is the other one of a pair with `two-node`, and stops nothing. They are started elsewhere if its host is found
-    /// silent after this time, at which the node was last heard.
+    /// The lost node belongs to a pair with `takeover-without-fencing=two-node`, so it does not stop its resources. The value is the time
+    /// at which the node was last heard. Its resources are started elsewhere once a probe after that time finds its host down.
     ServesSince(u64),
     /// The node keeps them running. An operator must say what happened to them.
     RunsOn,
 }
 
 impl Fate {
-    /// The time from which only the lost host's silence is missing for a takeover.
+    /// Returns the earliest time at which the lost node's resources may be taken over, provided that a probe then finds its host down.
+    /// Returns `None` if the takeover does not depend on time.
     fn due_ms(self) -> Option<u64> {
         match self {
             Self::StopsBy(at_ms) | Self::ServesSince(at_ms) => Some(at_ms),
@@ -227,7 +228,9 @@ impl Facts {
     /// Whether a lost node must have stopped by now, but its host may still answer.
     pub(crate) fn is_host_in_doubt(&self, node: &NodeName) -> bool {
         let is_due = self.fate(node).due_ms().is_some_and(|ms| ms <= self.ms());
-        is_due && !self.is_taken_for_stopped(node) && self.ground_to_take_over(node).is_none()
+        is_due
+            && !self.is_taken_for_stopped(node)
+            && self.reason_to_take_over_without_fencing(node).is_none()
     }
 
     /// The resources running here, without instance numbers.
@@ -258,17 +261,22 @@ impl Facts {
             return Fate::ServesSince(heard_ms);
         }
         let unseen = self.without_fencing.possible_starts.on(self, node);
-        let (terms, times) = (self.terms_for(node), self.takeover_times());
+        let (terms, times) = (
+            self.takeover_rules_for_lost_node(node),
+            self.takeover_times(),
+        );
         Fate::StopsBy(heard_ms.saturating_add(terms.wait_ms(times, stops_ms, unseen)))
     }
 
-    /// The terms for one lost node. If it runs a resource that has been deleted, the configuration does not show whether that has
-    /// data, and somebody may add the resource again.
-    fn terms_for(&self, node: &NodeName) -> Terms<'_> {
+    /// Returns the rules for taking over the resources of the lost `node` without fencing.
+    ///
+    /// The shortened wait of `takeover-without-fencing` is only for resources without data. It does not apply if the node runs a resource
+    /// that has been deleted: the configuration no longer shows whether that resource has data, and somebody may add it again.
+    fn takeover_rules_for_lost_node(&self, node: &NodeName) -> Terms<'_> {
         let (terms, status) = (self.terms(), self.status_of(node).into_iter());
         let mut running = status.flat_map(|it| it.resources.running());
         match terms.is_brief() && running.any(|it| !self.names().is_configured(it)) {
-            true => terms.without_choice(),
+            true => terms.with_unshortened_takeover_wait(),
             false => terms,
         }
     }
@@ -280,8 +288,8 @@ impl Facts {
         }
         match self.fate(node) {
             Fate::StopsBy(at_ms) if at_ms > self.ms() => Some(Waits::ForMs(at_ms - self.ms())),
-            // Only the commit of the record is missing.
-            _ if self.ground_to_take_over(node).is_some() => Some(Waits::ForMs(0)),
+            // The takeover is already allowed, and only waits for its log entry to be committed.
+            _ if self.reason_to_take_over_without_fencing(node).is_some() => Some(Waits::ForMs(0)),
             _ => Some(Waits::ForPerson),
         }
     }
@@ -293,8 +301,9 @@ impl Facts {
             .any(|node| self.runs_any(node) && matches!(self.waits(node), Some(Waits::ForMs(_))))
     }
 
-    /// Why the resources of a lost node may count as stopped from now on, by the present options and the last probe of its host.
-    pub(crate) fn ground_to_take_over(&self, node: &NodeName) -> Option<Ground> {
+    /// Returns the reason why the resources of the lost `node` may now be assumed to have stopped without fencing, or `None` if they may
+    /// not. The answer depends on the current cluster options and on the last probe of the node's host.
+    pub(crate) fn reason_to_take_over_without_fencing(&self, node: &NodeName) -> Option<Ground> {
         let (at_ms, ground) = match self.fate(node) {
             Fate::NotWaitedFor => return Some(Ground::QuorumIgnored),
             Fate::RunsOn => return None,
@@ -303,7 +312,8 @@ impl Facts {
         };
         let is_host_down = || {
             self.membership.is_host_silent(node, at_ms)
-                || self.membership.seems_rebooted(node, at_ms) && self.terms_for(node).is_brief()
+                || self.membership.host_seems_rebooted(node, at_ms)
+                    && self.takeover_rules_for_lost_node(node).is_brief()
                 || broken::is(Breakage::LivingHostIsForgotten)
         };
         (at_ms <= self.ms() && is_host_down()).then_some(ground)
@@ -314,12 +324,13 @@ impl Facts {
         if self.state.level() >= Level::SEVEN {
             return self.state.unproven.ground(node).is_some();
         }
-        // Only the coordinator probes lost hosts again and again, so the other members show what it has concluded.
+        // Below feature level 7, the log does not record the takeover. Only the coordinator keeps probing lost hosts, so the other members
+        // use the conclusion that the coordinator publishes.
         let coordinator = self.coordinator().filter(|name| *name != self.me());
         let mut told = coordinator
             .into_iter()
             .flat_map(|n| self.statuses().published(n).taken_for_stopped());
-        told.any(|name| name == &**node) || self.ground_to_take_over(node).is_some()
+        told.any(|name| name == &**node) || self.reason_to_take_over_without_fencing(node).is_some()
     }
 
     /// Whether nothing has to wait for a lost node any more: it must have stopped by now, or its known resources are

@@ -66,8 +66,9 @@ impl Facts {
 }
 
 impl Local {
-    /// The terms on which the cluster takes over from a lost node, or `None` while fencing is enabled.
-    pub(crate) fn takeover_terms(&self) -> Option<Told> {
+    /// Returns, for the tools, the settings and times that govern a takeover from a lost node without fencing. Returns `None` if fencing is
+    /// enabled.
+    pub(crate) fn unfenced_takeover_settings(&self) -> Option<Told> {
         let facts = &self.facts;
         (!facts.options.fencing).then(|| Told {
             choice: facts.state.without_fencing,

@@ -12,7 +12,7 @@ use super::records::Records;
 pub use crate::entry::FenceRecord;
 pub(crate) use briefing::RESOURCE_NAMES;
 use proven::Proven;
-use unproven::UnprovenTakeovers;
+use unproven::TakeoversWithoutFencing;
 
 use crate::{
     entry::{Grade, Member, Worth},
@@ -204,8 +204,8 @@ pub struct Replicated {
     pub(crate) plain_majority: bool,
     /// The last value of `takeover-without-fencing`.
     pub(crate) without_fencing: Choice,
-    /// The lost nodes whose resources have been taken over without a proof.
-    pub(crate) unproven: UnprovenTakeovers,
+    /// The lost nodes whose resources the cluster has taken over without fencing or other proof that those nodes are down.
+    pub(crate) unproven: TakeoversWithoutFencing,
 }
 
 /// The reason for a quarantine in which nothing of the state is trusted (safety.md, 18). Snapshots hold these words.
@@ -273,8 +273,8 @@ pub struct Snapshot {
     plain_majority: bool,
     #[serde(default, skip_serializing_if = "Choice::is_wait")]
     without_fencing: Choice,
-    #[serde(default, skip_serializing_if = "UnprovenTakeovers::is_empty")]
-    unproven: UnprovenTakeovers,
+    #[serde(default, skip_serializing_if = "TakeoversWithoutFencing::is_empty")]
+    unproven: TakeoversWithoutFencing,
 }
 
 /// Why a snapshot was rejected.
@@ -327,7 +327,7 @@ impl Default for Replicated {
             fixed_positions: Vec::new(),
             plain_majority: false,
             without_fencing: Choice::Wait,
-            unproven: UnprovenTakeovers::default(),
+            unproven: TakeoversWithoutFencing::default(),
         }
     }
 }
@@ -406,7 +406,8 @@ impl Replicated {
             {
                 self.add_member(&member.clone().into());
             }
-            // The earlier forms have been translated before they get here.
+            // `MemberAdded` and `MemberMoved` never get here, because they are first converted to `MemberJoined` and `MemberReaddressed`. A
+            // `MemberReaddressed` gets here only if its node is no longer a member, and is then ignored.
             Entry::MemberReaddressed(_) | Entry::MemberAdded(_) | Entry::MemberMoved(_) => {}
             Entry::MemberRemoved { node } => {
                 if let Some(gone) = self.members.remove(node) {

@@ -46,7 +46,8 @@ struct Greeting {
     since_ms: u64,
 }
 
-/// The members as the log has them, and as they are heard.
+/// Borrowed state for deciding at which network address to contact each member: the members recorded in the log, and which of them are
+/// reachable.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Observed<'a> {
     pub(crate) roster: Roster<'a>,

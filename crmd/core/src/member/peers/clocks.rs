@@ -188,13 +188,13 @@ impl Clocks {
     }
 }
 
-/// Converts the times of the log and of other nodes to this node's clock.
+/// Converts timestamps from the replicated log or from other nodes to this node's wall clock, which may differ from their clocks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Dates<'a> {
     pub(crate) clocks: &'a Clocks,
     pub(crate) others: &'a Others,
     pub(crate) log: &'a Replicated,
-    /// The coordinator that this node obeys.
+    /// The coordinator whose orders this node currently accepts, if any.
     pub(crate) obeyed: Option<&'a NodeName>,
     pub(crate) wall_s: i64,
 }

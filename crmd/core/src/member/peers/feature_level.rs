@@ -5,12 +5,12 @@
 
 use crate::{ids::NodeName, level::Level, member::peers::roster::Roster, status::Statuses};
 
-/// What the members have said about their feature levels.
+/// Borrowed state for looking up the highest feature level that each member has announced that it supports.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Levels<'a> {
     pub(crate) roster: Roster<'a>,
     pub(crate) statuses: Statuses<'a>,
-    /// The highest level that this node announces.
+    /// The highest feature level that this node supports, and announces to the other members.
     pub(crate) supports: Level,
 }
 

@@ -37,7 +37,8 @@ impl LeaveRequests {
         had_any && self.clients.is_empty()
     }
 
-    /// Returns the time after which this node counts as alone if it still hears no coordinator.
+    /// Returns the time after which this leaving node regards itself as isolated, if it still has no contact with a coordinator. An
+    /// isolated node may eventually exit without a coordinator's consent.
     pub(crate) fn left_alone_ms(&self) -> u64 {
         self.left_alone_ms
     }
@@ -70,7 +71,7 @@ impl LeaveRequests {
     }
 }
 
-/// Which members are leaving.
+/// Borrowed state for telling which members have asked to leave the cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Leaving<'a> {
     pub(crate) roster: Roster<'a>,

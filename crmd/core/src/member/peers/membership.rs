@@ -47,14 +47,16 @@ pub(crate) enum Reach {
     },
 }
 
-/// Whether a host has been silent ever since the last heartbeat of its daemon.
+/// Tracks whether a peer's host has left every probe unanswered since the peer's last heartbeat. A host that was silent for long enough,
+/// and then refuses connections, has probably rebooted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Silence {
-    /// No probe has had an answer so far.
+    /// The host has answered no probe since the last heartbeat, but its silence has not yet been confirmed for the whole failure timeout.
     Unbroken,
-    /// That lasted for the failure timeout: a probe had no answer after the peer was lost.
+    /// The host stayed silent for the whole failure timeout: a probe went unanswered even after the peer had been declared lost.
     Confirmed,
-    /// The host has answered sooner, or its daemon has announced its end, or was never heard.
+    /// There is no evidence that the host went down. It answered a probe before its silence was confirmed, or the peer's daemon announced a
+    /// restart, or the peer has never sent a heartbeat.
     Broken,
 }
 
@@ -103,7 +105,7 @@ pub(crate) struct Peer {
     /// Its host has answered without its daemon: nobody stops anything there, even if the host is silent later. Only a
     /// heartbeat or the proven end of its life takes that back.
     unattended: bool,
-    /// What its host has done since the last heartbeat.
+    /// Whether the peer's host has left every probe unanswered since the peer's last heartbeat.
     silence: Silence,
     lateness: Lateness,
     /// The id of another boot whose life number is not higher, and since when only that boot has sent heartbeats.
@@ -477,7 +479,7 @@ impl Membership {
         // The port of a daemon that hangs still accepts connections.
         let hangs = finding == HostFinding::DaemonBack && matches!(peer.reach, Reach::Lost { .. });
         peer.unattended |= finding == HostFinding::HostLives || hangs;
-        peer.note_finding(finding);
+        peer.record_host_probe_result(finding);
         if peer.closed_ms.take().is_none() {
             if finding == HostFinding::HostLives && peer.reach == Reach::Up {
                 self.link_closed(now_ms, node, out);
@@ -598,9 +600,11 @@ impl Membership {
         })
     }
 
-    /// Whether the host of a lost peer seems to have booted without the cluster. It fell silent while its daemons ran, stayed silent
-    /// for the failure timeout, and refused every port when it was probed at `since_ms` or later.
-    pub(crate) fn seems_rebooted(&self, node: &str, since_ms: u64) -> bool {
+    /// Whether the host of a lost peer seems to have rebooted without starting the cluster daemons.
+    ///
+    /// That is assumed if the host stopped answering while its daemons ran, stayed silent for the failure timeout, and then refused
+    /// connections on every cluster port in a probe made at `since_ms` or later.
+    pub(crate) fn host_seems_rebooted(&self, node: &str, since_ms: u64) -> bool {
         self.peer(node).is_some_and(|p| {
             !p.unattended
                 && p.silence == Silence::Confirmed
@@ -609,8 +613,9 @@ impl Membership {
         })
     }
 
-    /// Counts a peer as lost at once, unless it is heard or its daemon is expected back.
-    pub(crate) fn stop_waiting_for(&mut self, node: &str) {
+    /// Marks a peer whose reachability is still unknown as lost, without waiting for its timeout. A peer in any other state, such as online
+    /// or restarting its daemon, is left unchanged.
+    pub(crate) fn mark_lost_if_reachability_unknown(&mut self, node: &str) {
         let peer = self.peers.get_mut(node);
         if let Some(peer) = peer.filter(|p| p.reach == Reach::Unknown) {
             peer.reach = Reach::Lost { proven: false };
@@ -877,8 +882,9 @@ impl Peer {
         newer.is_some_and(|life| Some(&life.id) != known && !self.is_copy(life))
     }
 
-    fn note_finding(&mut self, finding: HostFinding) {
-        // A peer that is lost for not answering a query has not been silent.
+    fn record_host_probe_result(&mut self, finding: HostFinding) {
+        // A peer can also be declared lost because it ignores a query while it still sends heartbeats (`unproven_ms` is then set). Such a
+        // loss does not show that the host has been silent.
         let is_lost = self.reach == (Reach::Lost { proven: false }) && self.unproven_ms.is_none();
         self.silence = match (self.silence, finding) {
             (Silence::Unbroken, HostFinding::Silent) if is_lost => Silence::Confirmed,

@@ -2,7 +2,7 @@
 
 use crate::{
     ids::{Life, NodeName},
-    member::peers::{raft_view::Raft, roster::Roster, timeouts::Timeouts},
+    member::peers::{raft_view::Raft, roster::Roster, timeouts::MembershipTimeouts},
 };
 
 /// How far the start of this daemon has come.
@@ -17,7 +17,7 @@ impl Startup {
     /// than usual, because the other half counts on that.
     pub(crate) fn first_contact_ms(
         &self,
-        timeouts: Timeouts<'_>,
+        timeouts: MembershipTimeouts<'_>,
         may_coordinate: impl FnOnce() -> bool,
     ) -> u64 {
         match !timeouts.roster.is_admitted() || self.was_just_admitted(timeouts) && may_coordinate()
@@ -27,7 +27,7 @@ impl Startup {
         }
     }
 
-    pub(crate) fn was_just_admitted(&self, timeouts: Timeouts<'_>) -> bool {
+    pub(crate) fn was_just_admitted(&self, timeouts: MembershipTimeouts<'_>) -> bool {
         self.admitted_ms
             .is_some_and(|at| timeouts.roster.ms() < at + timeouts.grace_ms())
     }

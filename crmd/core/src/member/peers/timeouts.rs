@@ -1,6 +1,7 @@
-//! How long this node waits: for members that are starting, and during a stall (safety.md, 21 and 31).
+//! Computes how long this node waits for members that are starting or stalled (safety.md, 21 and 31).
 //!
-//! What this node grants itself follows from the stall tolerance; what it waits for in others follows from its bound.
+//! This node extends its own grace periods by the current stall tolerance. When it waits for another member, it uses the upper bound of the
+//! tolerance (`bound_ms`), because that member may be using a different value while the tolerance is being changed.
 
 use crate::{
     broken::{self, Breakage},
@@ -18,15 +19,15 @@ const ANSWERING_MS: u64 = 3_000;
 /// How much longer than another a server may take to boot, unless `dc-deadtime` says so.
 const BOOTS_MS: u64 = 180_000;
 
-/// The settings and options from which those times follow.
+/// Borrowed settings and cluster options, from which this node computes how long it waits for members that are starting or stalled.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Timeouts<'a> {
+pub(crate) struct MembershipTimeouts<'a> {
     pub(crate) roster: Roster<'a>,
     pub(crate) log: &'a Replicated,
     pub(crate) options: &'a Options,
 }
 
-impl Timeouts<'_> {
+impl MembershipTimeouts<'_> {
     /// How long a starting cluster waits for a member that it has not heard. The default of `dc-deadtime` counts if it is written
     /// out, and in a fencing cluster that was created with it, unless somebody has chosen a shorter `startup_grace_ms`.
     pub(crate) fn grace_ms(&self) -> u64 {

@@ -1,4 +1,5 @@
-//! Connects the parts of `cycle`: carriers, the hints for addresses, and live migrations.
+//! Methods of `Local` that pass this node's state to the modules in `member::cycle` and act on their results. They handle lost network
+//! carriers, the hints for agents of IP addresses, and live migrations.
 
 use crate::{
     attributes::Attribute,
@@ -61,7 +62,7 @@ impl Local {
         let (suspects, is_stall) = (facts.carriers.suspects(), facts.carriers.is_stall());
         facts.executor.set_link_trouble(suspects, is_stall);
         self.publish(Attribute::LostCarrier(
-            self.facts.carriers.has_recent_loss(),
+            self.facts.carriers.has_recently_lost_carrier(),
         ));
     }
 
@@ -101,7 +102,8 @@ impl Local {
         }
     }
 
-    /// Adds the hints for the start or the stop of an address.
+    /// Adds extra parameters to `agent` if `action` starts or stops an IP address resource. They tell the agent, for example, that it can
+    /// skip the check for a duplicate address.
     pub(crate) fn add_address_hints(
         &self,
         transition: &Transition,
@@ -114,7 +116,7 @@ impl Local {
             has_fencing: self.facts.options.fencing,
         };
         self.free_addresses
-            .add_hints(seen, transition, action, agent);
+            .add_ip_agent_hints(seen, transition, action, agent);
     }
 
     /// Notes resources that other nodes migrate here. They keep the parameters they run with there, whatever the

@@ -21,7 +21,7 @@ use crate::{
     membership::Event,
     message::Proof,
     pauses::PauseEnds,
-    protocol::compat::orders::id_for_end_of,
+    protocol::compat::orders::power_on_id_for_reboot,
     request::{RefusalKind, refused},
     v2::{Beat, Command, Entry, FenceOrder, Message, Response},
     view::Alone,
@@ -139,7 +139,7 @@ impl Local {
             }
             let sender = self.facts.sender();
             let order = FenceOrder {
-                intent: id_for_end_of(&record.intent),
+                intent: power_on_id_for_reboot(&record.intent),
                 purpose: Purpose::EndOfReboot,
                 ends_reboot: Some(record.intent.clone()),
                 target: record.target.clone(),

@@ -1,4 +1,5 @@
-//! Connects the parts of `peers`: what this node tells the others about itself, and how it leaves.
+//! Methods of `Local` that use the modules in `member::peers`. They publish this node's feature level, stall tolerance and quorum mode to
+//! the other members, and let this node leave the cluster.
 
 use crate::{
     attributes::Attribute,

@@ -1,4 +1,4 @@
-//! Answers the requests that this node can answer without a coordinator.
+//! Answers the requests of local clients that this node can handle by itself, without forwarding them to the coordinator.
 
 use crate::{
     command::Severity,
@@ -31,28 +31,33 @@ impl Local {
                 Response::FencingPauses(self.facts.state.pauses.events.iter().cloned().collect())
             }
             Request::History => Response::History(self.facts.state.history_of_cluster()),
-            Request::LeftOff => {
-                Response::LeftOff(reports::left_off_among(&self.private_attributes()))
-            }
+            Request::LeftOff => Response::LeftOff(reports::parse_nodes_left_powered_off(
+                &self.private_attributes(),
+            )),
             Request::PrivateAttributes => {
                 let mut all = self.private_attributes();
-                reports::add_terms(&mut all, self.facts.me(), self.takeover_terms());
+                reports::set_takeover_settings_attribute(
+                    &mut all,
+                    self.facts.me(),
+                    self.unfenced_takeover_settings(),
+                );
                 Response::PrivateAttributes(all)
             }
             _ => return None,
         })
     }
 
-    /// Collects what the members report for the tools.
+    /// Builds the [`Reports`] that the tools show in the cluster status, mainly from the private node attributes that the members publish.
     pub(crate) fn reports(&self, view: &NodeView) -> Reports {
-        let mut reports = Reports::from_attributes(view, &self.private_attributes());
-        reports.rules.unfenced = self.takeover_terms();
+        let mut reports = Reports::from_private_attributes(view, &self.private_attributes());
+        reports.rules.unfenced = self.unfenced_takeover_settings();
         reports
     }
 
-    /// Publishes that this node's fencing daemon cannot switch `node` on again, or withdraws that report.
+    /// Publishes, as a node attribute, that this node's fencing daemon has failed to switch the fenced `node` on again. If `report` is
+    /// `None`, the attribute is deleted.
     pub(crate) fn report_left_off(&mut self, node: &NodeName, report: Option<LeftOff>) {
-        let (name, value) = reports::left_off_attribute(node, report);
+        let (name, value) = reports::left_powered_off_attribute(node, report);
         self.set_attribute(&name, value);
     }
 
@@ -80,9 +85,14 @@ impl Local {
 
     /// Answers an open request.
     pub(crate) fn finish(&mut self, id: u64, mut response: Response) {
-        // A remote node gets the attributes from the coordinator, which does not know this node's terms.
+        // On a remote node, the list of private attributes comes from the coordinator. The coordinator does not know this node's settings
+        // for a takeover without fencing, so add them to the answer here.
         if let Response::PrivateAttributes(all) = &mut response {
-            reports::add_terms(all, self.facts.me(), self.takeover_terms());
+            reports::set_takeover_settings_attribute(
+                all,
+                self.facts.me(),
+                self.unfenced_takeover_settings(),
+            );
         }
         if let Some(client) = self.requests.close(id) {
             self.out.reply(client, response);

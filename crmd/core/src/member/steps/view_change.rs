@@ -221,7 +221,7 @@ impl Local {
         let half = facts.parted_half().filter(|_| facts.options.fencing);
         let unknown = self
             .greetings
-            .unknown_members(facts.for_addresses())
+            .unknown_members(facts.peer_address_context())
             .map(|m| m.node.clone());
         let (seen, restraints) = (facts.for_regroup(), || facts.restraints());
         if let Some(generation) =

@@ -1,14 +1,16 @@
-//! How a briefing lists its files with secrets below feature level 7.
+//! The format in which a briefing tells a remote node which secret files it needs, below feature level 7.
 //!
-//! Such a briefing has a template for every resource with secrets that may come to the remote node. The template holds the references
-//! to the files. The node takes the list for complete if every such resource is mentioned.
+//! For each resource with secrets that may run on the remote node, the briefing contains the resource itself or a `<template>` with the
+//! same id. The template's parameters refer to the secret files. The node regards the list as complete if every such resource appears.
 
 use cib::Element;
 use std::collections::BTreeSet;
 
-/// Adds the templates. `unhidden` is the briefing before its secrets were hidden, and `files` has the parameters of each resource
-/// that refer to files.
-pub(crate) fn add_templates<'f>(
+/// Adds `<template>` elements to `briefing` that list the secret files which the briefing does not already refer to.
+///
+/// `unhidden` is the same briefing before its secrets were masked. `files` yields each resource's id, with the names and values of its
+/// parameters that refer to secret files.
+pub(crate) fn add_templates_listing_secret_files<'f>(
     briefing: &mut Element,
     unhidden: &Element,
     files: impl Iterator<Item = (&'f str, Vec<(&'f str, &'f str)>)>,
@@ -26,13 +28,14 @@ pub(crate) fn add_templates<'f>(
         if !ids.contains(id) {
             resources.push(template(id, &files));
         } else if files.iter().any(|it| !present.contains(it)) {
-            // The resource takes these parameters from a set that belongs to a resource of another node.
+            // The resource is in the briefing, but some of its file parameters are not. It inherits them from an attribute set of another
+            // resource, which this remote node does not receive. List them in an extra template.
             resources.push(template(&format!("{id}-shared"), &files));
         }
     }
 }
 
-/// Whether a briefing has a resource, or the template that stands for the resource.
+/// Whether `briefing` contains the resource with this id, or a placeholder `<template>` with the same id.
 pub(crate) fn mentions(briefing: &Element, resource: &str) -> bool {
     let configuration = briefing.child("configuration");
     let resources = configuration.and_then(|it| it.child("resources"));

@@ -247,8 +247,12 @@ conversions! {
         released::Command::Send { to, message } => Self::Send { to, message: message.into() },
         released::Command::Propose { proposal, entry } => Self::Propose { proposal, entry: entry.into() },
         released::Command::TakeOver(takeover) => Self::TakeOver(takeover.into()),
-        released::Command::Fence(order) => Self::Fence { order, without: Vec::new(), is_resumed: false, extension: v2::OrderExtension::default() },
-        released::Command::FenceWithout { order, devices } => Self::Fence { order, without: devices, is_resumed: false, extension: v2::OrderExtension::default() },
+        released::Command::Fence(order) => Self::Fence {
+            order, without: Vec::new(), is_resumed: false, extension: v2::FenceOrderExtraFields::default()
+        },
+        released::Command::FenceWithout { order, devices } => Self::Fence {
+            order, without: devices, is_resumed: false, extension: v2::FenceOrderExtraFields::default()
+        },
         released::Command::Reply { client, response } => Self::Reply { client, response: response.into() },
     }
     down {
@@ -262,8 +266,10 @@ conversions! {
     }
 }
 
-/// Converts between two structs with the same fields. A field that is added to the successor makes this fail to compile, as a reminder
-/// that `forms` must then write the successor.
+/// Implements `From` in both directions between a struct of an earlier release and its `v2` replacement, which have the same fields.
+///
+/// Adding a field to the `v2` struct makes the conversion fail to compile. That is a reminder to change the module `forms`, which must then
+/// send the `v2` struct instead of the old one.
 macro_rules! same_fields {
     ($old:path, $new:path { $($field:ident),* }) => {
         impl From<$old> for $new {

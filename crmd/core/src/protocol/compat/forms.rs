@@ -1,10 +1,12 @@
-//! Translates between the variants of feature levels 6 and 7 and their earlier forms (safety.md, 30).
+//! Converts log entries, messages and requests between the variants added at feature levels 6 and 7 and the older variants that they
+//! replace (safety.md, 30).
 //!
-//! A heartbeat or a member leaves the core in its earlier form at every level, because that form holds all its fields, and because a
-//! shell that was written for release 0.6.0 looks for that form. Once a successor has gained a field, write the successor from level 7.
+//! Heartbeats and member entries are still sent as the older variants at every level. Those variants hold all the fields so far, and
+//! programs that embed release 0.6.0 of this crate expect them. Once `v2::Beat` or `v2::Member` gains a field, send the new variant from
+//! level 7 on.
 
 use super::{
-    orders::{id_for_end_of, reboot_ended_by},
+    orders::{power_on_id_for_reboot, reboot_id_from_power_on_id},
     reports,
 };
 use crate::{
@@ -36,7 +38,7 @@ impl Entry {
                 origin,
                 at_s,
             } => Self::FenceIntent {
-                intent: id_for_end_of(&intent),
+                intent: power_on_id_for_reboot(&intent),
                 target,
                 life_number,
                 action: Action::On.to_string(),
@@ -48,7 +50,7 @@ impl Entry {
                 target,
                 reason,
             } => Self::FenceCalledOff {
-                intent: id_for_end_of(&intent),
+                intent: power_on_id_for_reboot(&intent),
                 target,
                 reason,
             },
@@ -80,7 +82,7 @@ impl Entry {
                 origin,
                 ..
             } => Self::RebootOpened {
-                intent: reboot_ended_by(intent)?,
+                intent: reboot_id_from_power_on_id(intent)?,
                 target: target.clone(),
                 life_number: *life_number,
                 origin: origin.clone(),
@@ -91,7 +93,7 @@ impl Entry {
                 target,
                 reason,
             } => Self::RebootEnded {
-                intent: reboot_ended_by(intent)?,
+                intent: reboot_id_from_power_on_id(intent)?,
                 target: target.clone(),
                 reason: reason.clone(),
             },
@@ -111,7 +113,7 @@ impl Entry {
 }
 
 impl Message {
-    /// Returns the successor of an earlier form, and any other message unchanged.
+    /// Converts a heartbeat in the old format (`Beat`) to the current format (`Heartbeat`). Returns any other message unchanged.
     pub(crate) fn meant(self) -> Self {
         match self {
             Self::Beat(beat) => Self::Heartbeat(beat.into()),
@@ -154,7 +156,7 @@ impl Request {
                 Self::Attribute { node, name, value }
             }
             Self::ReportLeftOff { by, node, failure } => {
-                let (name, value) = reports::left_off_attribute(&node, failure);
+                let (name, value) = reports::left_powered_off_attribute(&node, failure);
                 Self::attribute(by, name, value)
             }
             Self::LeftOff => Self::PrivateAttributes,
@@ -181,7 +183,7 @@ impl Response {
     pub fn into_left_off(self) -> Vec<(NodeName, LeftOff)> {
         match self {
             Self::LeftOff(reports) => reports,
-            Self::PrivateAttributes(all) => reports::left_off_among(&all),
+            Self::PrivateAttributes(all) => reports::parse_nodes_left_powered_off(&all),
             _ => Vec::new(),
         }
     }

@@ -1,33 +1,37 @@
-//! The released form of a fence order, whose purpose is a part of its id.
+//! Converts between the current fence order and the fence order of earlier releases. The old type has no `purpose` field, and encodes the
+//! reason for the fencing in a prefix or suffix of the order's id.
 
 use crate::{
     cause::Cause,
     command,
-    v2::{Command, FenceOrder, OrderExtension, calls::ToFencer},
+    v2::{Command, FenceOrder, FenceOrderExtraFields, calls::ToFencer},
 };
 use cib::fencing::Purpose;
 
-/// Returns the id of the order that switches on the target of a reboot. Release 0.6.0 recognises such an order by the end of its id.
-pub(crate) fn id_for_end_of(reboot: &str) -> String {
+/// Returns the id of the power-on order that completes the reboot with the id `reboot`. The id gets a fixed suffix, by which release 0.6.0
+/// recognises such an order.
+pub(crate) fn power_on_id_for_reboot(reboot: &str) -> String {
     Purpose::EndOfReboot.id(reboot)
 }
 
-/// The reverse of [`id_for_end_of`].
-pub(super) fn reboot_ended_by(order: &str) -> Option<String> {
-    let reboot = order.strip_suffix(&id_for_end_of(""))?;
+/// Given the id of a power-on order, returns the id of the reboot that the order completes. Returns `None` if the id lacks the suffix that
+/// [`power_on_id_for_reboot`] appends.
+pub(super) fn reboot_id_from_power_on_id(order: &str) -> Option<String> {
+    let reboot = order.strip_suffix(&power_on_id_for_reboot(""))?;
     Some(reboot.to_owned())
 }
 
 impl FenceOrder {
-    /// Puts together the two parts in which an order travels. If the sender has named no purpose, the order's id is read.
+    /// Builds a complete fence order from the two parts in which it is transmitted: the order type of earlier releases, and the newer
+    /// fields. If `extension` has no purpose, as from release 0.6.0, the purpose is derived from the order's id.
     #[must_use]
-    pub fn joined(order: command::FenceOrder, extension: OrderExtension) -> Self {
+    pub fn joined(order: command::FenceOrder, extension: FenceOrderExtraFields) -> Self {
         let by_cause = || Cause::of(&order.intent, &order.target, &order.origin).purpose();
         let (purpose, ends_reboot) = match extension.purpose {
             Some(purpose) => (purpose, extension.ends_reboot),
             None => (
                 Purpose::of(&order.intent).unwrap_or_else(by_cause),
-                reboot_ended_by(&order.intent),
+                reboot_id_from_power_on_id(&order.intent),
             ),
         };
         Self {
@@ -45,8 +49,9 @@ impl FenceOrder {
         }
     }
 
-    /// The reverse of [`Self::joined`].
-    fn split(self) -> (command::FenceOrder, OrderExtension) {
+    /// Splits this order into the two parts in which it is transmitted: the order type of earlier releases, and the newer fields.
+    /// [`Self::joined`] combines them again.
+    fn split(self) -> (command::FenceOrder, FenceOrderExtraFields) {
         let Self {
             intent,
             target,
@@ -71,7 +76,7 @@ impl FenceOrder {
             term,
             origin,
         };
-        let extension = OrderExtension {
+        let extension = FenceOrderExtraFields {
             purpose: Some(purpose),
             ends_reboot,
         };
@@ -92,7 +97,7 @@ impl Command {
 }
 
 impl ToFencer {
-    /// Makes a [`Self::Execute`].
+    /// Builds the [`Self::Execute`] call that asks the fencing daemon to carry out `order`, without using the devices in `without`.
     #[must_use]
     pub fn fence(order: FenceOrder, without: Vec<String>, is_resumed: bool) -> Self {
         let (order, extension) = order.split();
@@ -104,14 +109,14 @@ impl ToFencer {
         }
     }
 
-    /// The released form of [`Self::fence`].
+    /// Builds a [`Self::Execute`] call from the fence order type of earlier releases, which has no purpose. New code uses [`Self::fence`].
     #[must_use]
     pub fn execute(order: command::FenceOrder, without: Vec<String>, is_resumed: bool) -> Self {
         Self::Execute {
             order,
             without,
             is_resumed,
-            extension: OrderExtension::default(),
+            extension: FenceOrderExtraFields::default(),
         }
     }
 }

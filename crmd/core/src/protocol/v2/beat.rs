@@ -1,10 +1,10 @@
-//! The heartbeat.
+//! The heartbeat message, by which a node shows the other members that it is alive.
 
 use crate::ids::{NodeName, Stamp, Term};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// What a node sends to every peer once per heartbeat interval.
+/// The heartbeat that a node sends to every other member at regular intervals, to show that it is alive.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Beat {

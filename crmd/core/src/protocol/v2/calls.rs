@@ -2,7 +2,7 @@
 //!
 //! They travel as JSON over the service `Calls`. A daemon that does not know one answers UNIMPLEMENTED.
 
-use super::OrderExtension;
+use super::FenceOrderExtraFields;
 use crate::{command::FenceOrder, sides::Report};
 use cib::routes::{Attempt, Outcome};
 use serde::{Deserialize, Serialize};
@@ -56,9 +56,10 @@ pub enum ToFencer {
         without: Vec<String>,
         /// An earlier coordinator may have given it too. Only root and the daemon's own user are believed in that.
         is_resumed: bool,
-        /// The fields that the released `order` lacks. [`super::FenceOrder::joined`] puts the two together.
+        /// The fields of the fence order that were added after release 0.6.0, and that the type of `order` therefore lacks.
+        /// [`super::FenceOrder::joined`] combines both into a complete order.
         #[serde(default)]
-        extension: OrderExtension,
+        extension: FenceOrderExtraFields,
     },
     /// Changes credentials of a configured device on this node alone, which must have no quorum.
     #[non_exhaustive]

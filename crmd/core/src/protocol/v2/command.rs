@@ -1,6 +1,6 @@
 //! Everything a core asks its shell to do, as plain data.
 
-use super::OrderExtension;
+use super::FenceOrderExtraFields;
 use super::{Entry, Message, Response};
 use crate::{
     command::{
@@ -125,8 +125,9 @@ pub enum Command {
         without: Vec<String>,
         /// An earlier coordinator has begun it, so a fencing daemon may already have carried it out.
         is_resumed: bool,
-        /// The fields that the released `order` lacks. [`super::FenceOrder::joined`] puts the two together.
-        extension: OrderExtension,
+        /// The fields of the fence order that were added after release 0.6.0, and that the type of `order` therefore lacks.
+        /// [`super::FenceOrder::joined`] combines both into a complete order.
+        extension: FenceOrderExtraFields,
     },
     /// Answer a local caller.
     #[non_exhaustive]

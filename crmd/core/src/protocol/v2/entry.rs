@@ -35,7 +35,7 @@ pub enum Entry {
         /// Who made the changes, as `USER/TOOL`.
         origin: String,
     },
-    /// The earlier form of [`Self::MemberJoined`].
+    /// A node became a member. This is the older format of [`Self::MemberJoined`], which members of every release can read.
     MemberAdded(Member),
     /// A node was permanently removed.
     #[non_exhaustive]
@@ -219,7 +219,7 @@ pub enum Entry {
     Miswired(Miswiring),
     /// A node was fenced in this time (safety.md, 19). From feature level 2.
     FenceTook(FenceTime),
-    /// The earlier form of [`Self::MemberReaddressed`]. From feature level 2.
+    /// A member's addresses or ports have changed. This is the older format of [`Self::MemberReaddressed`], and needs feature level 2.
     MemberMoved(Member),
     /// A generation begins (safety.md, 33). From feature level 3.
     Continued(Continuation),
@@ -266,21 +266,24 @@ pub enum Entry {
         /// The node.
         node: NodeName,
     },
-    /// The resources of a lost node count as stopped, although nothing proves that the node is down (safety.md, 27). From feature
-    /// level 7.
+    /// The cluster assumes that the resources of a lost node have stopped, although nothing proves that the node is down (safety.md, 27).
+    /// They may now start on other nodes. This entry needs feature level 7.
     #[non_exhaustive]
     UnprovenTakeover {
-        /// The lost node.
+        /// The lost node whose resources are taken over.
         node: NodeName,
-        /// The life in which it is admitted. The entry is void if that life has ended.
+        /// The life (boot) in which the lost node was admitted to the cluster. The entry is ignored if the node is no longer admitted in
+        /// that life.
         life: Life,
-        /// Why no proof is needed.
+        /// The reason why the takeover is allowed without proof that the node is down.
         ground: Ground,
     },
-    /// A node became a member. Members can read this form from feature level 7.
+    /// A node became a member. Only members that support feature level 7 can read this variant, so it is still written to the log as
+    /// [`Self::MemberAdded`].
     MemberJoined(super::Member),
-    /// A member has other addresses or ports (safety.md, 32). The entry is void if the member was removed meanwhile. Members can read
-    /// this form from feature level 7.
+    /// A member's addresses or ports have changed (safety.md, 32). The entry is ignored if the member has been removed meanwhile.
+    ///
+    /// Only members that support feature level 7 can read this variant, so it is still written to the log as [`Self::MemberMoved`].
     MemberReaddressed(super::Member),
 }
 

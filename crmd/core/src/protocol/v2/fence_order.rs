@@ -1,4 +1,4 @@
-//! The order that crmd gives to the fencing daemon of its node.
+//! The fence order: crmd's instruction to the fencing daemon on the same node to switch a target node off or on, or to reboot it.
 
 use crate::ids::{NodeName, Term};
 use cib::fencing::{Action, Purpose};
@@ -26,19 +26,20 @@ pub struct FenceOrder {
     pub term: Term,
     /// Who requested it, for the history.
     pub origin: String,
-    /// Why the order is given.
+    /// The reason for the order, such as a lost node, a failed resource or an administrator's request.
     pub purpose: Purpose,
-    /// The intent of the reboot whose target this order switches on again, if the log has that reboot.
+    /// If this order switches a node on to complete a reboot that is recorded in the log, the id (`intent`) of that reboot. Otherwise
+    /// `None`.
     pub ends_reboot: Option<String>,
 }
 
-/// The fields that [`FenceOrder`] has in addition to the released [`crate::command::FenceOrder`].
+/// The fields of [`FenceOrder`] that [`crate::command::FenceOrder`], the type of earlier releases, lacks.
 ///
-/// [`Command::Fence`](super::Command::Fence) and the call to the fencing daemon were released with the earlier type, so these fields
-/// travel beside it. A daemon of release 0.6.0 sends none of them.
+/// [`Command::Fence`](super::Command::Fence) and the call to the fencing daemon must keep the old type for compatibility, so they carry
+/// these fields in a separate value. A daemon of release 0.6.0 sends none of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct OrderExtension {
+pub struct FenceOrderExtraFields {
     pub(crate) purpose: Option<Purpose>,
     pub(crate) ends_reboot: Option<String>,
 }
@@ -48,7 +49,7 @@ impl FenceOrder {
         Action::of(&self.action)
     }
 
-    /// Whether a person or a program has asked for the fencing, and not the cluster itself.
+    /// Whether an administrator or an external program requested this fencing, as opposed to the cluster deciding on it.
     #[must_use]
     pub fn is_requested(&self) -> bool {
         self.purpose == Purpose::Request

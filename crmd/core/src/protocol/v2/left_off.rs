@@ -1,4 +1,4 @@
-//! A fencing daemon's report that it cannot switch a fenced node on again.
+//! The report that a fencing daemon makes when it has switched a node off for a reboot, but cannot switch the node on again.
 
 use serde::{Deserialize, Serialize};
 

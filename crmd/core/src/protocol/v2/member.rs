@@ -1,4 +1,4 @@
-//! A member, as the log's entries describe it.
+//! The description of a cluster member in the log entries that add a member or change its addresses.
 
 use crate::{
     entry::Ports,
@@ -6,10 +6,10 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-/// A member's name, id and addresses.
+/// A cluster member's name, Raft id, addresses and ports.
 ///
-/// [`MemberState`](crate::state::MemberState) was released and cannot grow. So the replicated state needs a map of its own for a field
-/// that is added here.
+/// A field that is added here cannot be stored in [`MemberState`](crate::state::MemberState), because changing that published type would
+/// break programs that use it. Store such a field in a separate map in the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Member {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Message {
-    /// The earlier form of [`Self::Heartbeat`].
+    /// A heartbeat in the older format, which members of every release can read. The receiver converts it to [`Self::Heartbeat`].
     Beat(message::Beat),
     /// Changes in the sender's own status.
     #[non_exhaustive]
@@ -148,12 +148,14 @@ pub enum Message {
     },
     /// Where the sender stands, for members without a quorum or of another generation. From feature level 3.
     Position(Box<Position>),
-    /// A heartbeat, sent every heartbeat interval over every link. Members can read this form from feature level 7.
+    /// A heartbeat, which a node sends at regular intervals over every link. Only members that support feature level 7 can read this
+    /// variant, so it is still sent as [`Self::Beat`].
     Heartbeat(Beat),
 }
 
 impl Message {
-    /// Whether this is a heartbeat in either form. A shell sends heartbeats ahead of all other messages.
+    /// Whether this message is a heartbeat, in the old or the new format. The networking code uses this to send heartbeats before all other
+    /// queued messages.
     #[must_use]
     pub fn is_heartbeat(&self) -> bool {
         matches!(self, Self::Beat(_) | Self::Heartbeat(_))

@@ -1,4 +1,4 @@
-//! The daemon's answer when a tool asks for the state of its node.
+//! The status that crmd returns when a tool asks for the state of the local node and of the cluster.
 
 use super::LeftOff;
 use crate::{electorate::Rules, ids::NodeName, view};
@@ -13,41 +13,43 @@ use std::ops::{Deref, DerefMut};
 pub struct NodeView {
     #[serde(flatten)]
     pub(crate) released: view::NodeView,
-    /// `None` if the daemon runs release 0.6.0 or an earlier one, if the node is a remote node, or if the caller is neither root nor
-    /// the daemon's user.
+    /// Status information that the CIB does not show, such as failed links.
+    ///
+    /// It is `None` if the daemon runs release 0.6.0 or earlier, if the node is a remote node, or if the caller is neither root nor the
+    /// daemon's user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reports: Option<Reports>,
 }
 
-/// What the members report about the cluster, and the CIB does not show.
+/// Status information that the members publish for the tools and that the CIB does not show, such as failed links.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Reports {
-    /// The quorum rules in force, and the terms of a takeover without fencing.
+    /// The quorum rules in effect, and the settings for taking over from a lost node without fencing.
     pub rules: Rules,
-    /// What the resources wait for, according to the coordinator.
+    /// The reasons why resources are waiting, as the coordinator reports them.
     pub waits: Vec<view::Wait>,
-    /// The fenced nodes that a fencing daemon could not switch on again.
+    /// The nodes that fencing has switched off for a reboot but could not switch on again, each with the details of the failure.
     pub left_off: Vec<(NodeName, LeftOff)>,
-    /// The network links over which one node does not reach another.
-    pub links_down: Vec<LinkDown>,
+    /// The network links that are down between two nodes, as each node reports them.
+    pub links_down: Vec<FailedNetworkLink>,
 }
 
-/// A network link that is down between two nodes.
+/// One node's report that it cannot reach another node over one of the cluster's network links.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct LinkDown {
-    /// The node that reports the failure.
+pub struct FailedNetworkLink {
+    /// The node that reports that the link is down.
     pub node: NodeName,
-    /// The node that cannot be reached over the link.
+    /// The node that the reporting node cannot reach over this link.
     pub peer: NodeName,
-    /// The number of the link, counted from 0.
+    /// The index of the link among the cluster's network links, starting at 0.
     pub link: usize,
 }
 
 impl NodeView {
-    /// Returns the members, and drops the rest.
+    /// Consumes the view and returns only its list of cluster members.
     #[must_use]
     pub fn into_members(self) -> Vec<view::MemberView> {
         self.released.members

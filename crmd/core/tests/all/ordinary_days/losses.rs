@@ -247,8 +247,8 @@ fn a_short_term_does_not_end_a_doubt() {
     assert!(stage.node.view(stage.moment()).doubts["b"].contains("svc"));
 }
 
-/// 27: fencing is disabled and c is lost. Below feature level 7 the log has no record of the takeover, so a member shows what the
-/// coordinator concludes.
+/// Fencing is disabled and node c is lost (safety.md, 27). Below feature level 7, the log does not record the takeover of c's resources. A
+/// member that is not the coordinator must still show c in the same state as the coordinator does.
 #[test]
 fn a_member_shows_a_lost_node_as_its_coordinator_does() {
     const STOPPED: &str = "private:systole-taken-for-stopped";

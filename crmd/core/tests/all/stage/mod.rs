@@ -360,13 +360,14 @@ impl Stage {
             if let Some(command) = command.clone().released() {
                 self.carry_out(command);
             } else if let v2::Command::Propose { entry, .. } = command {
-                self.commit_unreleased(entry);
+                self.commit_v2_only_entry(entry);
             }
         }
     }
 
-    /// Commits an entry that the released type cannot hold, unless the log stalls.
-    fn commit_unreleased(&mut self, entry: v2::Entry) {
+    /// Commits and applies a log entry that exists only in `v2::Entry`, not in the older `Entry` type. Does nothing while the test
+    /// simulates stalled disks.
+    fn commit_v2_only_entry(&mut self, entry: v2::Entry) {
         if !self.stalls {
             self.index += 1;
             let input = v2::Input::applied(self.index, entry);

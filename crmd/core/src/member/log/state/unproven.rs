@@ -1,24 +1,25 @@
-//! The lost nodes whose resources the cluster has taken over without a proof that those nodes are down (safety.md, 27).
+//! Records the lost nodes whose resources the cluster has taken over without proof that those nodes are down (safety.md, 27).
 //!
-//! The coordinator decides that once, and commits it. Later coordinators, the status and the guards read this record, because the
-//! options may have changed since, and the host may answer again. A record ends when its node is admitted again, leaves, is fenced,
-//! is confirmed as off, or is removed.
+//! The coordinator decides on such a takeover once, and commits the decision to the log. Later coordinators, the status and the safety
+//! checks read the recorded decision instead of deciding again, because the options may have changed or the host may answer again. A node's
+//! record is deleted when the node is admitted again, leaves, is fenced, is confirmed as off, or is removed.
 
 use super::MemberState;
 use crate::{ids::NodeName, unfenced::Ground, v2::Entry};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The ground of each takeover, by lost node. Each of these nodes is an active member.
+/// Maps each lost node whose resources were taken over without fencing to the reason why that was allowed. A node stays in the map only
+/// while the log lists it as an admitted member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct UnprovenTakeovers(BTreeMap<NodeName, Ground>);
+pub(crate) struct TakeoversWithoutFencing(BTreeMap<NodeName, Ground>);
 
-impl UnprovenTakeovers {
+impl TakeoversWithoutFencing {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Returns the ground on which the resources of a node have been taken over, if they have.
+    /// Returns the reason why the resources of `node` were taken over without fencing, or `None` if no such takeover is recorded.
     pub(crate) fn ground(&self, node: &str) -> Option<Ground> {
         self.0.get(node).copied()
     }
@@ -27,13 +28,14 @@ impl UnprovenTakeovers {
         self.0.keys()
     }
 
-    /// Follows an entry that has already been applied to the members.
+    /// Updates the recorded takeovers for a committed log entry. The caller must already have applied `entry` to `members`.
     pub(super) fn apply(&mut self, entry: &Entry, members: &BTreeMap<NodeName, MemberState>) {
         match entry {
             Entry::UnprovenTakeover { node, life, ground }
                 if members.get(node).is_some_and(|it| it.is_active_in(life)) =>
             {
-                // A repeated entry must not replace the ground on which resources have already been started.
+                // If the node's takeover is already recorded, keep the first reason, because resources have been started on the strength of
+                // it.
                 self.0.entry(node.clone()).or_insert(*ground);
             }
             Entry::Admitted { node, .. } => drop(self.0.remove(node)),
