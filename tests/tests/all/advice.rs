@@ -183,6 +183,12 @@ fn every_tool_shows_the_options_that_outlast_their_deletion() {
         ("hold-feature-level", "true", "true"),
     ] {
         let stays = format!("{name}={risky} stays in force");
+        // Changes within a fraction of a second are saved as one version, and a rollback would undo them together.
+        eventually("the last change is saved", || {
+            let document = cib::Element::parse(&cluster.run("cibadmin -Q")).unwrap();
+            let saved = cluster.run("cat /run/node/root/var/lib/systole/cib.xml");
+            cib::Element::parse(&saved).unwrap().attr("epoch") == document.attr("epoch")
+        });
         cluster.run(&format!("crm_attribute -n {name} -v {risky}"));
         match name.starts_with("hold") {
             true => drop(cluster.refused("systole config rollback --yes", 107)),

@@ -185,7 +185,7 @@ fn a_heartbeat_is_heard_with_a_later_field() {
     stage.pass(600);
     let silence = |stage: &Stage| stage.node.view(stage.moment()).members[1].silent_ms;
     assert!(silence(&stage) > 0);
-    let stamp = json!({"life": stage::life(1, "boot"), "incarnation": 1, "sequence": 0});
+    let stamp = json!({"life": stage::life(1, "b"), "incarnation": 1, "sequence": 0});
     let beat = json!({"Heartbeat": {
         "term": stage.term, "stamp": stamp, "heard": [], "sent_ms": stage.moment().mono_ms, "lease_ms": 0, "load": 0.0, "fans": 2,
     }});
