@@ -93,7 +93,9 @@ pub(super) fn attempt(
     file: &Path,
 ) -> Result<(), String> {
     let (since_ms, read_ms) = (now_ms(), now_ms());
-    let Some(signs) = watch(datagram, address, limit)? else {
+    // If nothing listens, the server has ended. The next server must not inherit its time limits.
+    let watched = watch(datagram, address, limit).inspect_err(|_| forget(file));
+    let Some(signs) = watched? else {
         forget(file);
         return Ok(());
     };
@@ -207,6 +209,25 @@ mod tests {
         assert_eq!(with("stuck reads"), Some(601));
         assert_eq!(with("backlog"), None);
         assert_eq!(with("reads"), Some(1), "it drops the question");
+    }
+
+    #[test]
+    fn a_closed_port_ends_the_series_of_inconclusive_attempts() {
+        let server = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let (address, folder) = (server.local_addr().unwrap(), tempfile::tempdir().unwrap());
+        let file = folder.path().join("attempts");
+        let check = || {
+            attempt(
+                TestDatagram::Empty,
+                address,
+                Duration::from_millis(100),
+                &file,
+            )
+        };
+        let _ = check();
+        assert!(file.exists());
+        drop(server);
+        assert!(check().is_err() && !file.exists());
     }
 
     #[test]
