@@ -55,6 +55,8 @@ pub enum Capability {
     NamesItsProcess,
     /// Once demoted, its server has passed on all writes and takes no more. Its stop may still take long.
     HandsOverInDemotion,
+    /// The agent itself knows which copies are current, so the other copies can fail over while a healthy replica is being stopped.
+    FailsOverWhileReplicaStops,
 }
 
 /// Stands for every provider, because people copy agents into a folder of their own.
@@ -79,6 +81,7 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     // Databases and storage.
     ("systole", "postgresql", &[WaitsForStandbys, SetsOldDataAside, ChangesServerSettings]),
     ("systole", "postgresql redis", &[WaitsWhenSilent, NeedsPromotionScore, ReportsCopies]),
+    ("systole", "postgresql redis", &[FailsOverWhileReplicaStops]),
     ("systole", "redis", &[NamesItsProcess, HandsOverInDemotion]),
     ("heartbeat", "redis", &[NeedsPromotionScore]),
     (ANY, "redis", &[IsObservedWith("redis-cli info replication"), ScoresAnyCopy]),

@@ -12,4 +12,5 @@ pub(crate) mod probes;
 pub(crate) mod recurring;
 pub(crate) mod remote;
 pub(crate) mod secrets;
+pub(crate) mod stopping_replicas;
 pub(crate) mod unfencing;

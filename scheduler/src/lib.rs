@@ -23,7 +23,7 @@ mod simulate;
 mod value;
 pub mod view;
 
-pub use act::notify::UNANNOUNCED;
+pub use act::{notify::UNANNOUNCED, stopping_replicas::STOPPING_REPLICA};
 pub use cib::dates::parse_moment;
 pub use memory::Memory;
 pub use model::{

@@ -6,7 +6,7 @@ use cib::{ByNode, Element};
 use indexmap::IndexMap;
 
 use crate::{
-    act::{changes, create, fencing, handover, notify, probes, remote},
+    act::{changes, create, fencing, handover, notify, probes, remote, stopping_replicas},
     ledger::{fences, reasons},
     memory::{self, Memory},
     model::{Cluster, Kind, NodeKind, Table, graph::Graph, recall::Recall, trace::Trace},
@@ -271,6 +271,7 @@ pub(crate) fn decide(c: &mut Cluster) {
     assign::assign_all(c);
     failures::compare_rest(c);
     probes::schedule(c);
+    let stopping = stopping_replicas::take_out(c);
     create::all(c);
     remote::order(c);
     remote::tell_maintenance(c);
@@ -278,6 +279,7 @@ pub(crate) fn decide(c: &mut Cluster) {
     settle::apply_all(c);
     notify::create_all(c);
     handover::order_all(c);
+    stopping_replicas::put_back(c, &stopping);
 }
 
 impl<'a> Cluster<'a> {

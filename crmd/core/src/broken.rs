@@ -116,6 +116,8 @@ breakages! {
     UnrelatedWait,
     /// Actions do not wait for the starts and notifications of related resources that an earlier decision has ordered.
     RelatedDoNotWait,
+    /// Every instance of a clone waits for the operations of all other instances, as in release 0.6.0.
+    InstancesWaitTogether,
 }
 
 #[cfg(any(test, feature = "breakages"))]

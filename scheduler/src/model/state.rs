@@ -92,6 +92,8 @@ pub(crate) struct Placing {
 pub(crate) struct Due {
     /// A start is in progress, and the graph waits for it.
     pub(crate) start_pending: bool,
+    /// The input says that this replica is being stopped, and that it was healthy when the stop was ordered.
+    pub(crate) replica_stop_pending: bool,
     /// It keeps running on one node and stops on the others (`multiple-active=stop_unexpected`).
     pub(crate) stop_unexpected: bool,
     /// Its agent has to reload changed parameters.

@@ -1,12 +1,14 @@
 //! How the resources and actions of one decision are related. [`super::waits`] derives from that what waits for unfinished work.
 //!
-//! Groups, clones, bundles and containers join resources into a *family*, whose actions wait together. Constraints, node attributes
-//! and capacity join nothing. They hold in one direction, and often for one node only: otherwise one clone on every node, or one
+//! Groups, clones, bundles and containers join resources into a *family*, whose actions wait together, unless [`instances`] finds that
+//! the instances of a clone wait separately. Constraints, node attributes and capacity join nothing. They hold in one direction, and often for one node only: otherwise one clone on every node, or one
 //! rule that all services share, would make the whole cluster one family.
 
+mod alternatives;
 mod attributes;
 pub(super) mod capacity;
 mod finding;
+mod instances;
 mod news;
 pub(super) mod ties;
 
@@ -58,14 +60,22 @@ pub struct Relations {
     second_halves: BTreeSet<u32>,
     /// Those of them whose migration has begun. They do not wait with the rest of their family.
     pub(super) lone_halves: BTreeSet<u32>,
-    /// The monitors and probes of copies that hand over before their slow stops, each with its node.
-    lookouts: BTreeMap<u32, Name>,
+    /// The monitors and probes of the instances of clones, by the ids of their actions.
+    monitors: BTreeMap<u32, Monitor>,
+    /// The ids of the stops of healthy replicas that the other copies need not wait for.
+    replica_stops: BTreeSet<u32>,
+    /// The ids of the starts of resources in an ordered set with `require-all=false`.
+    alternative_starts: BTreeSet<u32>,
+    /// The second family is ordered after the first by such a set, and another resource of that set already runs.
+    pub(super) spare_alternatives: BTreeSet<(Family, Family)>,
     /// The second family waits for all operations of the first.
     followers: BTreeSet<(Family, Family)>,
     /// The second family waits for the operations of the first on the nodes where it changes itself.
     local_followers: BTreeSet<(Family, Family)>,
     /// Edges of the graph that need not be kept, each from an input to its action.
     pub(super) needless_inputs: BTreeSet<(u32, u32)>,
+    /// Edges between single instances that replace needless edges of a whole clone: the inputs of each action, by its id.
+    pub(super) added_inputs: BTreeMap<u32, BTreeSet<u32>>,
     /// The families that read a transient attribute which any resource may set.
     pub(super) watchers: BTreeSet<Family>,
     /// The families that read each node attribute.
@@ -89,12 +99,27 @@ struct Resource {
     goals: Vec<(Name, bool)>,
 }
 
+/// A monitor or a probe of a clone's instance.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Monitor {
+    pub(super) node: Name,
+    /// The action starts a recurring monitor on a full member. A probe may be ordered after other resources, and an action on a remote
+    /// node needs that node's connection.
+    pub(super) needs_no_other_resource: bool,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Members {
     names: Vec<Name>,
     actions: Vec<u32>,
     /// For a clone or a bundle, the nodes on which an instance runs and stays.
     steady_on: BTreeSet<Name>,
+    /// The family is a clone whose instances do not wait for each other.
+    is_plain_clone: bool,
+    /// For such a clone, the nodes on which the graph starts an instance.
+    starts_on: BTreeSet<Name>,
+    /// The nodes of the replicas that are being stopped, and that the decision has left out of the clone's plan.
+    left_out_on: BTreeSet<Name>,
     is_down: bool,
     /// Whether a node is fenced, or is there at all, depends on it.
     decides_on_node: bool,
@@ -119,11 +144,52 @@ impl Relations {
         self.families.get(family.0).map_or(&[], |it| &it.actions)
     }
 
-    /// The node of a monitor or a probe that does not wait for its clone's stops and monitors on other nodes. Without its monitor, a
-    /// primary would not record which replicas have fallen behind.
+    /// The node of an action that monitors or probes an instance of a clone. Such an action does not wait for the clone's other instances.
     #[must_use]
     pub fn node_of_lookout(&self, id: u32) -> Option<&str> {
-        self.lookouts.get(&id).map(|node| &**node)
+        self.monitor(id).map(|it| &*it.node)
+    }
+
+    pub(super) fn monitor(&self, id: u32) -> Option<&Monitor> {
+        self.monitors.get(&id)
+    }
+
+    /// Whether an action stops a healthy replica, and the other copies of its clone need not wait for that stop.
+    #[must_use]
+    pub fn is_replica_stop(&self, id: u32) -> bool {
+        self.replica_stops.contains(&id)
+    }
+
+    /// Whether a decision that is made while this action is in progress may free actions that follow it in this decision's graph.
+    #[must_use]
+    pub fn can_be_overtaken(&self, id: u32) -> bool {
+        self.is_replica_stop(id) || self.alternative_starts.contains(&id)
+    }
+
+    /// Whether a family is a clone whose instances do not wait for each other.
+    pub(super) fn is_plain_clone(&self, family: Family) -> bool {
+        self.families
+            .get(family.0)
+            .is_some_and(|it| it.is_plain_clone)
+    }
+
+    /// Whether the decision has left out a replica of this family, because that replica is being stopped.
+    pub(super) fn leaves_out_replica(&self, family: Family) -> bool {
+        self.families
+            .get(family.0)
+            .is_some_and(|it| !it.left_out_on.is_empty())
+    }
+
+    /// Whether the family's instance on this node waits, and is waited for, separately from the rest of the family.
+    pub(super) fn waits_separately(&self, family: Family, node: &str) -> bool {
+        let members = self.families.get(family.0);
+        members.is_some_and(|it| it.is_plain_clone || it.left_out_on.contains(node))
+    }
+
+    /// For a clone whose instances do not wait for each other, the nodes on which the graph starts an instance.
+    pub(super) fn starts_on(&self, family: Family) -> impl Iterator<Item = &str> {
+        let members = self.families.get(family.0).into_iter();
+        members.flat_map(|it| &it.starts_on).map(|node| &**node)
     }
 
     /// The names of all resources, each with its family.

@@ -3,6 +3,9 @@
 //! An action waits for an operation of its own family. For one of another family it waits if it is ordered after it, is placed by
 //! its outcome, or would take away what that operation relies on. A family waits as a whole, and so does whatever the graph orders
 //! after one of its actions.
+//!
+//! Three kinds of actions wait only for their own instance on their own node: the monitors and probes of every clone, all actions of a
+//! plain clone, and the stop of a replica that the decision has left out of its clone's plan.
 
 mod work;
 
@@ -103,6 +106,11 @@ impl Waits {
         } in &mut graph.synapses
         {
             inputs.retain(|input| !actions.iter().any(|it| needless.contains(&(*input, it.id))));
+            let added = actions
+                .iter()
+                .filter_map(|it| self.relations.added_inputs.get(&it.id));
+            let added = Vec::from_iter(added.flatten().filter(|it| !inputs.contains(it)));
+            inputs.extend(added);
         }
     }
 
@@ -145,17 +153,29 @@ impl Waits {
         }
         let mut search = Search::new(&self.relations, graph, work);
         for (cause, work) in work.iter().enumerate() {
-            let (hit, others) = match work.name() {
-                Some(name) => {
-                    let own = self
-                        .relations
-                        .family_of(name)
-                        .filter(|_| work.stage != Stage::Lost);
-                    (Vec::from_iter(own), self.waiting_for(&search, name, work))
-                }
-                None => (self.families_on(&work.node, graph), Vec::new()),
+            let Some(name) = work.name() else {
+                let hit = search.actions_of(self.families_on(&work.node, graph));
+                search.hold(hit, Vec::new(), (cause, work));
+                continue;
             };
-            search.hold(&hit, others, (cause, work));
+            let own = self.relations.family_of(name);
+            // A new coordinator assumes that every operation of a clone still needs notifications, but a plain clone gets none.
+            let is_plain = own.is_some_and(|it| self.relations.is_plain_clone(it));
+            if is_plain && work.operation == "notify" && work.stage == Stage::Planned {
+                continue;
+            }
+            let mut others = self.waiting_for(&search, name, work);
+            let own = own.filter(|_| work.stage != Stage::Lost);
+            let hit = match own.filter(|family| search.holds_only_its_instance(*family, work)) {
+                Some(family) => {
+                    others.retain(|other| *other != family);
+                    let is_its_own = self.relations.waits_separately(family, &work.node);
+                    let on_node = is_its_own.then(|| search.actions_on(family, &work.node));
+                    on_node.unwrap_or_default()
+                }
+                None => search.actions_of(own),
+            };
+            search.hold(hit, others, (cause, work));
         }
         search.held
     }
@@ -216,12 +236,18 @@ struct Search<'a> {
     followers: BTreeMap<u32, Vec<u32>>,
     /// Where families have an unfinished stop. The decision sees those instances running.
     stopping: BTreeSet<(Family, &'a str)>,
+    /// Where families have an operation in progress.
+    begun: BTreeSet<(Family, &'a str)>,
+    /// The actions of each instance that waits separately from its family, by family and node.
+    separate: BTreeMap<(Family, &'a str), Vec<u32>>,
+    /// The node of each of those actions.
+    separate_nodes: BTreeMap<u32, &'a str>,
     families: BTreeSet<Family>,
     held: BTreeMap<u32, usize>,
 }
 
 impl<'a> Search<'a> {
-    fn new(relations: &'a Relations, graph: &Graph, work: &[&'a Work]) -> Self {
+    fn new(relations: &'a Relations, graph: &'a Graph, work: &[&'a Work]) -> Self {
         let mut followers: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
         for synapse in &graph.synapses {
             for input in &synapse.inputs {
@@ -234,13 +260,59 @@ impl<'a> Search<'a> {
             let stops = work.changes().filter(|(change, _)| *change == Change::Stop);
             stops.filter_map(move |(_, node)| Some((family?, node)))
         });
+        let begun = work.iter().filter(|it| it.stage == Stage::Begun);
+        let begun = begun.filter_map(|it| Some((relations.family_of(it.name()?)?, &*it.node)));
+        let (mut separate, mut separate_nodes) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
+        for action in graph.synapses.iter().flat_map(|it| &it.actions) {
+            let place = relations
+                .family_of_action(action.id)
+                .zip(action.node.as_deref());
+            if let Some(place) = place.filter(|it| relations.waits_separately(it.0, it.1)) {
+                separate.entry(place).or_default().push(action.id);
+                separate_nodes.insert(action.id, place.1);
+            }
+        }
         Self {
             relations,
             followers,
+            begun: begun.collect(),
+            separate,
+            separate_nodes,
             stopping: stopping.collect(),
             families: BTreeSet::new(),
             held: BTreeMap::new(),
         }
+    }
+
+    fn actions_of(&self, families: impl IntoIterator<Item = Family>) -> Vec<u32> {
+        let families = BTreeSet::from_iter(families).into_iter();
+        let actions = families.flat_map(|it| self.relations.actions_of(it));
+        actions.copied().collect()
+    }
+
+    /// The actions of an instance that waits separately from its family.
+    fn actions_on(&self, family: Family, node: &'a str) -> Vec<u32> {
+        self.separate
+            .get(&(family, node))
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    /// Whether the other instances of a family can go on while this work of the family is unfinished.
+    fn holds_only_its_instance(&self, family: Family, work: &'a Work) -> bool {
+        // An earlier plan that has yet to begin something on another node still decides where the instances go.
+        let is_busy_instance = self.relations.waits_separately(family, &work.node)
+            && self.begun.contains(&(family, &*work.node))
+            && work.nodes().count() == 1;
+        // The notifications after a replica's stop are planned on all nodes, and cannot begin before that stop has ended.
+        is_busy_instance
+            || self.relations.leaves_out_replica(family) && work.is_planned_notification_of_stop()
+    }
+
+    /// The nodes on which the graph starts an instance of a clone whose instances do not wait for each other.
+    fn starts_on(&self, name: &str) -> impl Iterator<Item = &str> {
+        let family = self.relations.family_of(name).into_iter();
+        family.flat_map(|it| self.relations.starts_on(it))
     }
 
     /// The nodes on which an instance of a clone runs and stays.
@@ -258,7 +330,9 @@ impl<'a> Search<'a> {
         Step {
             change,
             node,
-            is_one_of_several: self.steady_on(name).any(|it| it != node),
+            is_one_of_several: self.steady_on(name).any(|it| it != node)
+                || change == Change::Stop && self.starts_on(name).any(|it| it != node),
+            is_beside_start: self.starts_on(other).any(|it| it == node),
             is_beside_steady: self.steady_on(other).any(|it| it == node),
         }
     }
@@ -283,7 +357,22 @@ impl<'a> Search<'a> {
                             .any(|it| tie.kind.holds_up(step(it), planned))
                 })
         };
-        let ties = ties.filter(holds_up);
+        let is_spare_alternative = |tie: &Tie| {
+            let pair = self
+                .relations
+                .family_of(name)
+                .zip(self.relations.family_of(&tie.other));
+            matches!(
+                tie.kind,
+                TieKind::Follower {
+                    first: Change::Start,
+                    ..
+                }
+            ) && pair.is_some_and(|it| self.relations.spare_alternatives.contains(&it))
+        };
+        let ties = ties
+            .filter(|tie| !is_spare_alternative(tie))
+            .filter(holds_up);
         ties.filter_map(|tie| self.relations.family_of(&tie.other))
             .collect()
     }
@@ -303,22 +392,38 @@ impl<'a> Search<'a> {
         families
     }
 
-    /// Holds up all actions of the families that work has `hit`. Other `families` may still complete a migration.
-    fn hold(&mut self, hit: &[Family], mut families: Vec<Family>, (cause, work): (usize, &Work)) {
+    /// Holds up the actions that work has `hit`, and the actions of other `families`. Those families may still complete a migration.
+    fn hold(&mut self, hit: Vec<u32>, mut families: Vec<Family>, (cause, work): (usize, &Work)) {
         let relations = self.relations;
+        let own = work.name().and_then(|name| relations.family_of(name));
         let waits = |id: &u32| {
-            let node = relations.node_of_lookout(*id);
-            !node.is_some_and(|node| work.lets_look_at(node))
+            !relations.monitor(*id).is_some_and(|monitor| {
+                match relations.family_of_action(*id) == own {
+                    true => work.lets_own_clone_monitor(&monitor.node),
+                    false => {
+                        monitor.needs_no_other_resource
+                            && work.lets_other_clone_monitor(&monitor.node)
+                    }
+                }
+            })
         };
-        let hit = BTreeSet::from_iter(hit).into_iter();
-        let actions = hit.flat_map(|it| relations.actions_of(*it)).copied();
-        let mut actions = Vec::from_iter(actions.filter(waits));
+        let mut actions = Vec::from_iter(hit.into_iter().filter(waits));
         loop {
             if let Some(id) = actions.pop() {
                 if let Entry::Vacant(place) = self.held.entry(id) {
                     place.insert(cause);
-                    families.extend(self.relations.family_of_action(id));
                     actions.extend(self.followers.get(&id).into_iter().flatten());
+                    let Some(family) = relations.family_of_action(id) else {
+                        continue;
+                    };
+                    match self.separate_nodes.get(&id) {
+                        Some(node) => {
+                            actions.extend(self.actions_on(family, node).into_iter().filter(waits));
+                        }
+                        // The pseudo-actions of a plain clone hold up only what follows them in the graph.
+                        None if relations.is_plain_clone(family) => {}
+                        None => families.push(family),
+                    }
                 }
             } else if let Some(family) = families.pop() {
                 if self.families.insert(family) {

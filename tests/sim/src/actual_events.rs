@@ -100,6 +100,17 @@ pub enum ActualEvent {
     NoLongerRelated(Relation),
     /// From now on this resource is to run, and is related to no other.
     Unrelated(&'static str),
+    /// From now on the instances of this plain clone depend neither on each other nor on any other resource.
+    IndependentInstances(&'static str),
+    /// From now on this promotable clone depends on no other resource, and its agent can fail over while a replica is being stopped.
+    FailsOverWhileReplicaStops(&'static str),
+    /// A constraint has been requested that bans a clone from a node.
+    Banned {
+        /// The clone's primitive.
+        resource: String,
+        /// The node.
+        node: NodeName,
+    },
     /// A resource is now active.
     Active {
         /// Where.

@@ -418,6 +418,7 @@ impl World<'_> {
         self.cuts_start_ms = None;
         if self.has_slow_site() {
             self.hurry_agents();
+            self.lift_database_bans();
         }
         self.net.character.loss_permille = 0;
         let places = 0..self.net.places();

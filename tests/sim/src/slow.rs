@@ -4,7 +4,7 @@
 
 mod site;
 
-pub(crate) use site::{TIMEOUT_S, resources};
+pub(crate) use site::{OUR_DATABASES, TIMEOUT_S, resources};
 
 use crate::{
     actual_events::{ActualEvent, Call, Role},
@@ -36,6 +36,10 @@ pub(crate) enum Incident {
     News,
     /// A machine or its daemon fails.
     Loss,
+    /// An instance of one of the clones that are related to nothing crashes.
+    InstanceCrash,
+    /// One of our own databases is banned from a node until the faults end.
+    Ban(&'static str),
 }
 
 impl World<'_> {
@@ -88,7 +92,12 @@ impl World<'_> {
             (Incident::Work, 4_000, 25_000),
             (Incident::News, 3_000, 30_000),
             (Incident::Loss, 45_000, 90_000),
+            (Incident::InstanceCrash, 4_000, 25_000),
         ];
+        for database in OUR_DATABASES {
+            let at_ms = self.rng.below(LASTS_MS / 2);
+            self.after(at_ms, Event::Incident(Incident::Ban(database)));
+        }
         for (incident, least_ms, most_ms) in pauses {
             let mut at_ms = self.rng.below(most_ms / 2);
             while at_ms < LASTS_MS - 20_000 {
@@ -108,6 +117,20 @@ impl World<'_> {
             Incident::Work => self.work_on_slow_service(),
             Incident::News => self.bring_news(),
             Incident::Loss => self.lose_machine(),
+            Incident::InstanceCrash => {
+                let clones = [site::PLAIN_CLONE, OUR_DATABASES[0], OUR_DATABASES[1]];
+                let clone = clones[self.rng.index(clones.len())];
+                self.crash_anywhere(clone);
+            }
+            Incident::Ban(database) => {
+                let node = self.hosts[self.rng.index(self.universe.nodes)].name.clone();
+                self.ask(
+                    site::locate_database(database, &node, "-INFINITY"),
+                    Purpose::Noise,
+                );
+                let resource = database.to_owned();
+                self.tell(ActualEvent::Banned { resource, node });
+            }
         }
     }
 
@@ -124,7 +147,12 @@ impl World<'_> {
     }
 
     fn work_on_slow_service(&mut self) {
-        let slow = Vec::from_iter(self.wanted.iter().filter(|r| site::is_slow(r)).cloned());
+        // Our own databases have incidents of their own.
+        let slow = self
+            .wanted
+            .iter()
+            .filter(|r| site::is_slow(r) && !OUR_DATABASES.contains(&&*r.id));
+        let slow = Vec::from_iter(slow.cloned());
         let Some(resource) = self.rng.pick(&slow).cloned() else {
             return;
         };
@@ -218,13 +246,24 @@ impl World<'_> {
             // The stop of a machine is the fencing of its guest, for which all starts wait.
             "stop" if resource.node.is_some() => 0,
             "monitor" if action.interval_ms > 0 || resource.node.is_some() => 0,
+            // Every start of a clone waits for the clone's probes on all nodes.
+            "monitor" if resource.id == site::PLAIN_CLONE => 0,
             "monitor" | "notify" => 40,
+            "stop" if OUR_DATABASES.contains(&&*resource.id) => 600,
+            _ if OUR_DATABASES.contains(&&*resource.id) => 50,
             _ => 300,
         };
         self.rng.chance(permille).then(|| {
             let most_ms = self.rng.range(SLOW_MS.0, SLOW_MS.1);
             self.rng.range(SLOW_MS.0, most_ms)
         })
+    }
+
+    /// Has the administrator lift the bans of our own databases.
+    pub(crate) fn lift_database_bans(&mut self) {
+        let node = &self.hosts[0].name;
+        let requests = OUR_DATABASES.map(|database| site::locate_database(database, node, "0"));
+        self.steps.extend(requests.map(Step::Ask));
     }
 
     /// Lets the slow operations end soon.

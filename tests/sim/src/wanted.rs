@@ -142,6 +142,7 @@ impl Resource {
             .unwrap_or_default();
         let (provider, agent) = match self.kind {
             Kind::Connection => ("pacemaker", CONNECTS),
+            Kind::Database if slow::OUR_DATABASES.contains(&&**id) => ("systole", &**id),
             _ if self.reloads => ("heartbeat", RELOADS),
             _ => ("heartbeat", "Dummy"),
         };

@@ -179,6 +179,10 @@ impl Cores {
         self.active.retain(|(id, _), _| id != resource);
     }
 
+    pub(crate) fn crash_on(&mut self, resource: &str, node: &'static str) {
+        self.active.remove(&(resource.to_owned(), node));
+    }
+
     /// Whether a node says that the cluster has nothing left to do.
     pub(crate) fn is_idle_for(&self, node: &str) -> bool {
         self.nodes[node].view(at(self.now_ms)).idle

@@ -10,6 +10,7 @@ mod device_kinds;
 mod fencing;
 mod halves;
 mod in_progress;
+mod instances;
 mod joins;
 mod migrations;
 mod minority;

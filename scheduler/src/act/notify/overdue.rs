@@ -95,7 +95,7 @@ fn announce(
     for rsc in c.primitives(clone) {
         for node in c.rscs[rsc].running_on.clone() {
             let is_out = c.rscs[rsc].has_failed() && !changed.contains(&(rsc, node));
-            if !c.clean_online(node) || is_out {
+            if !c.clean_online(node) || is_out || c.rscs[rsc].due.replica_stop_pending {
                 continue;
             }
             // The same decision may have the usual notification after another change of this kind.

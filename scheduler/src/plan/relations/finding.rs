@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cib::agents::Capability;
-
 use super::{
-    Family, Name, Relations, Resource, attributes,
+    Family, Name, Relations, Resource, alternatives, attributes,
     capacity::Capacity,
+    instances,
     ties::{self, Change},
 };
 use crate::{
@@ -29,7 +28,9 @@ pub(crate) fn find(c: &Cluster) -> Relations {
     let index = add_resources(c, &mut relations);
     add_actions(c, &index, &mut relations);
     add_states(c, &index, &mut relations);
+    instances::add(c, &index, &mut relations);
     ties::add(c, &index, &mut relations);
+    alternatives::add(c, &index, &mut relations);
     attributes::add(c, &index, &mut relations);
     add_remote_nodes(c, &index, &mut relations);
     relations.capacity = Capacity::of(c, &index, &relations);
@@ -94,11 +95,6 @@ fn add_actions(c: &Cluster, index: &Index, relations: &mut Relations) {
         let Some(rsc) = a.rsc.filter(|it| c.rscs[*it].kind == Kind::Primitive) else {
             continue;
         };
-        let hands_over = |clone| c.instances_have(clone, Capability::HandsOverInDemotion);
-        if a.task == Task::Monitor && c.clone_of(rsc).is_some_and(hands_over) {
-            let name = index.nodes[node].clone();
-            relations.lookouts.insert(number(act), name);
-        }
         let is_left_behind = a.migratable || c.rscs[rsc].dangling_migrations.contains(&node);
         if a.task == Task::MigrateFrom || a.task == Task::Stop && is_left_behind {
             relations.second_halves.insert(number(act));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cib::options::clone;
 use serde::{Deserialize, Serialize};
 
-use super::{Name, Relations, finding::Index};
+use super::{Name, Relations, finding::Index, instances};
 use crate::{
     model::{ActIx, Cluster, End, Kind, Relation, Role, RscIx, Task, ar},
     plan::produce::number,
@@ -107,6 +107,8 @@ pub(crate) struct Step<'a> {
     pub(crate) is_one_of_several: bool,
     /// An instance of the other resource runs on this node and stays.
     pub(crate) is_beside_steady: bool,
+    /// The graph starts an instance of the other resource on this node, and that start does not wait for other instances.
+    pub(crate) is_beside_start: bool,
 }
 
 impl TieKind {
@@ -129,7 +131,9 @@ impl TieKind {
                 theirs == then && (mine == first || mine == first.inverse() && is_undone)
             }
             Self::Neighbour => {
-                theirs == Change::Start && !mine.is_of_role() && !planned.is_beside_steady
+                let is_served =
+                    planned.is_beside_steady || planned.is_beside_start && !is_same_node;
+                theirs == Change::Start && !mine.is_of_role() && !is_served
             }
             Self::Leader {
                 first,
@@ -251,7 +255,8 @@ fn is_node_name(attribute: &str) -> bool {
     attribute == "#uname"
 }
 
-/// Frees a resource from waiting for the start of a whole clone, if it starts only beside instances that run and stay.
+/// Frees a resource from waiting for the start of a whole clone, if each of its nodes has an instance that runs and stays. If the
+/// clone's instances do not wait for each other, an instance that starts there will do too, and the resource waits for that start.
 fn add_needless_inputs(
     c: &Cluster,
     index: &Index,
@@ -263,9 +268,11 @@ fn add_needless_inputs(
         let changes = relations.changes_of(&index.names[then]).iter();
         let mut starts = changes.filter(|(change, _)| *change == Change::Start);
         starts.all(|(_, node)| {
-            relations
-                .steady_on(index.families[clone])
-                .any(|it| *it == **node)
+            let family = index.families[clone];
+            let mut served = relations
+                .steady_on(family)
+                .chain(relations.starts_on(family));
+            served.any(|it| *it == **node)
         })
     };
     if !is_served {
@@ -274,11 +281,24 @@ fn add_needless_inputs(
     let notified = c.rscs[clone].clone.notices.get(&Task::Start);
     let ends = c.rscs[clone].actions_of(Task::Running);
     let ends = Vec::from_iter(ends.chain(notified.map(|it| it.post_done)).map(number));
+    let starts = instances::instance_actions(c, clone, Task::Start);
     let parts = c.primitives(then).into_iter().chain([then]);
     let actions = parts.flat_map(|part| &c.rscs[part].actions);
     for act in actions.filter(|it| matches!(c.acts[**it].task, Task::Start | Task::MigrateTo)) {
         let inputs = ends.iter().map(|end| (*end, number(*act)));
         relations.needless_inputs.extend(inputs);
+        // A live migration is ordered on its source, so it waits for the starts on all nodes.
+        let a = &c.acts[*act];
+        let is_needed = |node| a.task == Task::MigrateTo || a.node == Some(node);
+        if relations.is_plain_clone(index.families[clone]) {
+            for start in starts.iter().filter(|start| is_needed(start.node)) {
+                relations
+                    .added_inputs
+                    .entry(number(*act))
+                    .or_default()
+                    .insert(start.id);
+            }
+        }
     }
 }
 

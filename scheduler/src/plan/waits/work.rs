@@ -125,12 +125,28 @@ impl Work {
         changes.into_iter().flatten().zip(self.nodes())
     }
 
-    /// Whether a copy on a node can be monitored before this has ended.
-    pub(super) fn lets_look_at(&self, node: &str) -> bool {
+    /// Whether the instance of this work's clone on `node` can be monitored or probed before this work has ended.
+    pub(super) fn lets_own_clone_monitor(&self, node: &str) -> bool {
+        match Task::parse(&self.operation) {
+            Task::MigrateTo | Task::MigrateFrom => false,
+            Task::Notify if self.stage == Stage::Planned => true,
+            _ => self.node != node,
+        }
+    }
+
+    /// Whether another clone that waits for this work can meanwhile start a monitor on `node`. Without its monitor, a primary would not
+    /// record which replicas have fallen behind.
+    pub(super) fn lets_other_clone_monitor(&self, node: &str) -> bool {
         match Task::parse(&self.operation) {
             Task::Stop | Task::Monitor => self.node != node,
-            _ => self.stage == Stage::Planned && self.announced_change() == Some(Change::Stop),
+            _ => self.is_planned_notification_of_stop(),
         }
+    }
+
+    /// Whether this work is a notification after a stop, and has not been ordered yet.
+    #[must_use]
+    pub fn is_planned_notification_of_stop(&self) -> bool {
+        self.stage == Stage::Planned && self.announced_change() == Some(Change::Stop)
     }
 
     pub(super) fn announced_change(&self) -> Option<Change> {

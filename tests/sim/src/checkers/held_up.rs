@@ -5,7 +5,7 @@ use crate::actual_events::Place;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The time for a recovery after the last fault: to notice it, elect a coordinator, fence a node and start the resource.
-const BOUND_MS: u64 = 30_000;
+pub(super) const BOUND_MS: u64 = 30_000;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct HeldUp {

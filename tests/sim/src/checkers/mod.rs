@@ -7,6 +7,7 @@ mod convergence;
 mod data_lost;
 mod growth;
 mod held_up;
+mod instance_held_up;
 mod loop_of_shots;
 mod needless_fencing;
 mod never_active_twice;
@@ -98,6 +99,7 @@ pub(crate) fn all() -> Vec<Box<dyn Checker>> {
         Box::<remote_rights::RemoteRights>::default(),
         Box::<connection_costs::ConnectionCosts>::default(),
         Box::<held_up::HeldUp>::default(),
+        Box::<instance_held_up::InstanceHeldUp>::default(),
         Box::<out_of_order::OutOfOrder>::default(),
     ]
 }
@@ -185,7 +187,7 @@ pub fn twist_for(breakage: Breakage) -> Option<Twist> {
 pub fn twist_without(omission: Omission) -> Option<Twist> {
     matches!(
         omission,
-        Omission::UnrelatedWait | Omission::RelatedDoNotWait
+        Omission::UnrelatedWait | Omission::RelatedDoNotWait | Omission::InstancesWaitTogether
     )
     .then_some(Twist::SlowOperations)
 }

@@ -34,6 +34,8 @@ pub(super) struct OutOfOrder {
     owed: BTreeSet<(Instance, String)>,
     /// The machines whose daemons have failed, until they are heard of again.
     failed: BTreeSet<String>,
+    /// The databases whose agent needs no notifications on a node where its copy is about to be stopped.
+    skip_leaving_copies: BTreeSet<&'static str>,
 }
 
 impl Checker for OutOfOrder {
@@ -44,6 +46,9 @@ impl Checker for OutOfOrder {
     fn see(&mut self, _now_ms: u64, event: &ActualEvent) -> Result<(), String> {
         match event {
             ActualEvent::Related(relation) => self.relations.push(*relation),
+            ActualEvent::FailsOverWhileReplicaStops(clone) => {
+                self.skip_leaving_copies.extend([clone])
+            }
             ActualEvent::NoLongerRelated(relation) if self.relations.contains(relation) => {
                 self.relations.retain(|known| known != relation);
                 self.lapsing
@@ -80,7 +85,7 @@ impl Checker for OutOfOrder {
                 self.owed.retain(|((_, place), _)| place.0 != *node);
             }
             ActualEvent::OrderTaken { by, .. } => self.failed.retain(|node| **node != *by.0),
-            ActualEvent::Converged => return self.check_nothing_owed("in the end"),
+            ActualEvent::Converged => return self.check_nothing_owed(None, "in the end"),
             _ => {}
         }
         Ok(())
@@ -129,9 +134,12 @@ impl OutOfOrder {
             }
             _ => {}
         }
-        let follows = |it: &Relation| matches!(it, Relation::WithPrimary { then, .. } if *then == call.resource);
-        match call.operation == "start" && self.relations.iter().any(follows) {
-            true => self.check_nothing_owed(&format!("when {} starts", call.resource)),
+        let followed = self.relations.iter().find_map(|it| match it {
+            Relation::WithPrimary { clone, then } if *then == call.resource => Some(*clone),
+            _ => None,
+        });
+        match followed.is_some() && call.operation == "start" {
+            true => self.check_nothing_owed(followed, &format!("when {} starts", call.resource)),
             false => Ok(()),
         }
     }
@@ -213,6 +221,9 @@ impl OutOfOrder {
         if call.operation == "stop" {
             self.vanished.remove(&call.resource);
             self.crashed.remove(&instance);
+            if self.skip_leaving_copies.contains(&*call.resource) {
+                self.owed.retain(|(it, _)| *it != instance);
+            }
         }
         if has_succeeded && ["promote", "demote"].contains(&&*call.operation) {
             self.owe(&call.resource, &format!("post-{}", call.operation));
@@ -266,9 +277,10 @@ impl OutOfOrder {
         Ok(())
     }
 
-    fn check_nothing_owed(&self, when: &str) -> Result<(), String> {
-        self.owed
-            .first()
+    /// Fails if an instance of this clone, or of any clone, still has a notification to get.
+    fn check_nothing_owed(&self, clone: Option<&str>, when: &str) -> Result<(), String> {
+        let mut owed = self.owed.iter();
+        owed.find(|((resource, _), _)| clone.is_none_or(|it| it == resource))
             .map_or(Ok(()), |((resource, place), notification)| {
                 Err(format!(
                     "{when}, {resource} on {} has had no {notification} notification",

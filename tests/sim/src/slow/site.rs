@@ -14,8 +14,14 @@ pub(crate) const TIMEOUT_S: u64 = 180;
 /// The resources that need nothing which is slow, and are never slow themselves.
 pub(super) const QUICK: [&str; 2] = ["quick1", "quick2"];
 
+/// A plain clone that is slow, and that is related to no other resource.
+pub(super) const PLAIN_CLONE: &str = "cache";
+
+/// Two databases that are related to no other resource. Each has the name and the capabilities of one of our own agents.
+pub(crate) const OUR_DATABASES: [&str; 2] = ["postgresql", "redis"];
+
 /// The first ones prefer the remote nodes, if there are any.
-const SLOW: [(&str, Kind); 9] = [
+const SLOW: [(&str, Kind); 12] = [
     ("front", Kind::Single),
     ("user", Kind::Single),
     ("rival", Kind::Single),
@@ -25,6 +31,9 @@ const SLOW: [(&str, Kind); 9] = [
     ("db", Kind::Database),
     ("address", Kind::Single),
     ("mover", Kind::Migrates),
+    (PLAIN_CLONE, Kind::Clone),
+    (OUR_DATABASES[0], Kind::Database),
+    (OUR_DATABASES[1], Kind::Database),
 ];
 
 const CONSTRAINTS: &str = r#"
@@ -163,7 +172,18 @@ pub(super) fn promises(universe: &Universe) -> Vec<ActualEvent> {
         .into_iter()
         .chain(stored.map(|id| beside("store", id)));
     let related = relations.map(ActualEvent::Related);
-    related.chain(QUICK.map(ActualEvent::Unrelated)).collect()
+    let mut all = Vec::from_iter(related.chain(QUICK.map(ActualEvent::Unrelated)));
+    all.extend(OUR_DATABASES.map(ActualEvent::FailsOverWhileReplicaStops));
+    all.push(ActualEvent::IndependentInstances(PLAIN_CLONE));
+    all
+}
+
+/// Gives a database this score on a node. Each database has only one such constraint.
+pub(super) fn locate_database(database: &str, node: &str, score: &str) -> Request {
+    let xml = format!(
+        r#"<rsc_location id="{database}-ban" rsc="{database}-clone" node="{node}" score="{score}"/>"#
+    );
+    change("modify", "constraints", xml)
 }
 
 /// Deletes an ordering.

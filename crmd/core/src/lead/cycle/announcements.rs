@@ -102,10 +102,14 @@ impl Announcements {
 
     /// Names in the scheduler's input the operations whose clones have no other work, and whose nodes are not being fenced.
     /// Returns those that wait for other work as unfinished work.
+    ///
+    /// `stopping` has the resource and the node of each healthy replica that is being stopped. Such a stop delays only its own
+    /// notifications.
     pub(super) fn mark(
         &mut self,
         cib: &mut Element,
         unfinished: &[Unfinished],
+        stopping: &[(String, String)],
         are_kin: impl Fn(&str, &str) -> bool,
     ) -> Vec<Unfinished> {
         // A coordinator of release 0.5.0 tells nobody what it owes.
@@ -130,7 +134,14 @@ impl Announcements {
                 owed.is_marked = false;
                 continue;
             }
+            let replicas = stopping.iter().filter(|it| it.0 == base_name(resource));
+            let stopping_on = Vec::from_iter(replicas.map(|(_, node)| node));
+            let is_of_replica = |work: &Work| {
+                stopping_on.contains(&&work.node) || work.is_planned_notification_of_stop()
+            };
+            let skips_replicas = !stopping_on.is_empty() && !stopping_on.contains(&node);
             let busy = unfinished.iter().filter(|it| it.work.stage != Stage::Lost);
+            let busy = busy.filter(|it| !(skips_replicas && is_of_replica(&it.work)));
             let mut busy = busy.filter_map(|it| it.work.name());
             owed.is_marked = !busy.any(|other| are_kin(other, base_name(resource)));
             if !owed.is_marked {
@@ -265,7 +276,7 @@ mod tests {
         owed.planned(&announcing(), |node| node == "b");
         let mut is_marked = |unfinished: &[Unfinished]| {
             let mut cib = Element::new("cib");
-            assert_eq!(owed.mark(&mut cib, unfinished, |a, b| a == b), []);
+            assert_eq!(owed.mark(&mut cib, unfinished, &[], |a, b| a == b), []);
             owed.planned(&Graph::default(), |_| false);
             cib.child("status").is_some()
         };

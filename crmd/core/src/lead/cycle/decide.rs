@@ -4,6 +4,7 @@
 //! hands the document to the scheduler, whatever is in progress. `scheduled` receives the transition graph, and `dispatch` carries out
 //! the part of it that does not depend on unfinished work.
 
+use super::unfinished;
 use crate::{
     attributes::Attribute,
     broken::{self, Breakage, Omission},
@@ -96,6 +97,7 @@ impl Lead<'_> {
     /// Marks the last decision as out of date if time has made it so.
     pub(in crate::lead) fn expire_decision(&mut self) {
         self.c.planner.recheck(self.local.facts.now.wall_s);
+        self.c.planner.overtake_slow_actions(self.local.facts.ms());
         if self
             .c
             .unproven
@@ -148,10 +150,17 @@ impl Lead<'_> {
         let (foreign, load) = self.foreign_operations();
         let mut unfinished = self.unfinished(foreign);
         let are_kin = |one: &str, other: &str| self.c.planner.are_kin(one, other);
-        let owed = self.c.announcements.mark(&mut cib, &unfinished, are_kin);
+        let stopping = unfinished::mark_stopping_replicas(&self.local.facts, &mut cib);
+        let owed = self
+            .c
+            .announcements
+            .mark(&mut cib, &unfinished, &stopping, are_kin);
         unfinished.extend(owed);
         if broken::omits(Omission::RelatedDoNotWait) {
             unfinished.retain(|it| !["start", "notify"].contains(&&*it.work.operation));
+        }
+        if broken::omits(Omission::InstancesWaitTogether) {
+            unfinished.extend(unfinished::on_no_node(&unfinished));
         }
         let id = self.local.schedule(cib);
         self.c.planner.begin_run(id, unfinished, load);

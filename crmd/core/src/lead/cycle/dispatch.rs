@@ -5,7 +5,7 @@ use crate::{
     cause::THE_CLUSTER,
     command::{AgentAction, NO_RESULT, Severity},
     document::Standing,
-    executor::{FAIL_OFFSET, LOCK, start_delay_ms},
+    executor::{FAIL_OFFSET, LOCK, REPLICA_STOP, start_delay_ms},
     history,
     ids::{NodeName, Stamp, Term},
     journal::JournalRecord,
@@ -31,7 +31,7 @@ impl Lead<'_> {
     pub(in crate::lead) fn dispatch(&mut self) {
         let now_ms = self.local.facts.ms();
         while let Some(turn) = self.c.planner.next_turn(now_ms, &|it| self.may_begin(it)) {
-            if let Some((transition, action)) = self.c.planner.take_turn(turn) {
+            if let Some((transition, action)) = self.c.planner.take_turn(now_ms, turn) {
                 if let Some(t) = self.c.planner.transition(transition) {
                     self.c.announcements.note_order(&action, t.graph());
                 }
@@ -194,6 +194,11 @@ impl Lead<'_> {
             .shutdown_lock_s
             .map(|s| (LOCK.to_owned(), s.to_string()));
         record.extend(lock);
+        if t.relations()
+            .is_some_and(|it| it.is_replica_stop(action.id))
+        {
+            record.insert(REPLICA_STOP.to_owned(), "true".to_owned());
+        }
         // The result may be held up by a stall that is ridden out.
         let delay_ms = delay_ms + self.local.facts.membership.tolerance_ms().unwrap_or(0);
         let deadline_ms =

@@ -5,9 +5,11 @@
 //! plan beyond has ended. That is no news for other resources, so it aborts nothing: two services would otherwise interrupt each
 //! other for ever between a notification and its action.
 //!
-//! Earlier transitions stay until they have finished what is theirs. A resource has actions in only one transition at a time.
+//! Earlier transitions stay until they have finished what is theirs. A resource has actions in only one transition at a time, and
+//! in a clone that holds for the instance on each node.
 
 mod inspect;
+mod overtaking;
 mod queue;
 
 use super::unfinished::{self, Source, Unfinished};
@@ -55,6 +57,7 @@ pub(in crate::lead) struct Planner {
     awaits_fencing: bool,
     /// When completed actions get a second look, at the latest.
     review_ms: Option<u64>,
+    overtaking: overtaking::Overtaking,
     /// Why the last decision fences each node.
     fence_reasons: BTreeMap<String, String>,
     /// The resources for whose failures it does.
@@ -95,16 +98,12 @@ impl Planner {
         ensure(holds, "a change during a calculation leads to another one")?;
         let mut owners = BTreeMap::new();
         let holds = self.transitions.iter().all(|t| {
-            let is_lookout = |id| {
-                t.relations()
-                    .is_some_and(|it| it.node_of_lookout(id).is_some())
-            };
-            let mut resources = t
-                .under_way()
-                .filter(|a| a.operation != "notify" && !is_lookout(a.id));
-            resources.all(|action| {
+            let mut operations = t.under_way().filter(|a| a.operation != "notify");
+            operations.all(|action| {
+                let is_cloned = action.attributes.contains_key("CRM_meta_clone");
+                let node = action.node.as_ref().filter(|_| is_cloned);
                 let name = action.resource.as_ref().map(|it| &it.id);
-                name.is_none_or(|name| *owners.entry(name).or_insert(t.id) == t.id)
+                name.is_none_or(|name| *owners.entry((name, node)).or_insert(t.id) == t.id)
             })
         });
         ensure(holds, "one transition at a time works on a resource")
@@ -337,6 +336,10 @@ impl Planner {
             self.review(now_ms);
         }
         let ended = self.transition(transition).filter(|_| is_taken);
+        if ended.is_some_and(|t| self.frees_instance(t, action)) {
+            self.review_ms = Some(now_ms);
+        }
+        let ended = self.transition(transition).filter(|_| is_taken);
         if let Some(operation) = ended.and_then(|t| self.ends_wait(t, t.action(action)?)) {
             match &mut self.run {
                 Some(run) => _ = run.ended.insert(operation),
@@ -344,6 +347,23 @@ impl Planner {
             }
         }
         is_taken
+    }
+
+    /// Whether an action that has ended was the last operation in progress of a clone's instance, and the last decision has waited for
+    /// an aborted plan of that clone. The instance may then go on, although the clone's other instances are still busy.
+    fn frees_instance(&self, t: &Transition, id: u32) -> bool {
+        let Some(action) = t
+            .action(id)
+            .filter(|it| it.attributes.contains_key("CRM_meta_clone"))
+        else {
+            return false;
+        };
+        let family = action.resource.as_ref().map(|it| self.family_of(&it.id));
+        let is_notifying = || {
+            t.under_way()
+                .any(|it| it.operation == "notify" && it.resource == action.resource)
+        };
+        family.is_some_and(|it| self.awaited.contains(&it)) && !is_notifying()
     }
 
     /// The operation of an action that has ended, if a decision waits for it or may do so. Notifications count as one.

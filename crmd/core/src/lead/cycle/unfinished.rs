@@ -6,9 +6,11 @@
 use crate::{
     broken::{self, Breakage},
     document::Standing,
+    executor::REPLICA_STOP,
     history,
     ids::NodeName,
     lead::Lead,
+    member::Facts,
     transition::Load,
     view::Awaited,
 };
@@ -46,6 +48,19 @@ pub(super) fn plain(all: &[Unfinished]) -> Vec<&Work> {
     all.iter().map(|it| &it.work).collect()
 }
 
+/// Returns one piece of work without a node for each operation of a resource. Such work holds up all instances of a clone. Only the
+/// simulator uses this, to show that its checkers notice such waits.
+pub(super) fn on_no_node(all: &[Unfinished]) -> Vec<Unfinished> {
+    let resources = all
+        .iter()
+        .filter_map(|it| Some((it, it.work.resource.as_deref()?)));
+    let work = resources.map(|(it, resource)| {
+        it.source
+            .has(Work::notification(resource, "", None, it.work.stage))
+    });
+    work.collect()
+}
+
 /// What a person is told who waits for this work.
 pub(super) fn awaited(work: &Work) -> Awaited {
     let node = work.node.clone();
@@ -59,6 +74,34 @@ pub(super) fn awaited(work: &Work) -> Awaited {
     }
 }
 
+/// Names in the scheduler's input the healthy replicas that are being stopped. Returns each one's resource and node.
+pub(super) fn mark_stopping_replicas(facts: &Facts, cib: &mut Element) -> Vec<(String, String)> {
+    let mut replicas = Vec::new();
+    let nodes = facts.state.members.keys();
+    for node in nodes.filter(|node| facts.standing(node) == Standing::Online) {
+        let stops = pending_on(facts, node).filter(|(_, entry)| entry.attr(REPLICA_STOP).is_some());
+        for (resource, _) in stops {
+            let mark = Element::new(scheduler::STOPPING_REPLICA)
+                .with_attr("resource", resource)
+                .with_attr("node", node.to_string());
+            cib.child_or_insert("status").push(mark);
+            replicas.push((resource.to_owned(), node.to_string()));
+        }
+    }
+    replicas
+}
+
+/// The entries of the operations that a node has last reported as in progress, each with its resource.
+fn pending_on<'f>(
+    facts: &'f Facts,
+    node: &NodeName,
+) -> impl Iterator<Item = (&'f str, &'f Element)> + use<'f> {
+    let status = facts.status_of(node).into_iter();
+    let histories = status.flat_map(|it| it.resources.pending());
+    histories
+        .flat_map(|(resource, it)| history::pending(it).map(|entry| (resource.as_str(), entry)))
+}
+
 impl Lead<'_> {
     /// All unfinished work: the `foreign` operations, what the transitions have left, their fencings, and what lost members had begun.
     pub(super) fn unfinished(&self, mut foreign: Vec<Unfinished>) -> Vec<Unfinished> {
@@ -70,7 +113,7 @@ impl Lead<'_> {
         let members = facts.state.members.keys();
         let members = members.filter(|node| !facts.state.is_remote(node));
         for node in members.filter(|node| facts.standing(node) == Standing::Unclean) {
-            foreign.extend(self.pending_on(node).map(|(resource, entry)| {
+            foreign.extend(pending_on(facts, node).map(|(resource, entry)| {
                 Source::Later.has(Work::reported(resource, node, entry, Stage::Lost))
             }));
         }
@@ -86,7 +129,7 @@ impl Lead<'_> {
         let facts = &self.local.facts;
         let nodes = facts.state.members.keys();
         for node in nodes.filter(|n| self.is_ready(n) || facts.standing(n) == Standing::Online) {
-            for (resource, entry) in self.pending_on(node) {
+            for (resource, entry) in pending_on(facts, node) {
                 let key = entry.attr("transition-key").unwrap_or_default();
                 if self.c.orders.with_key(node, key).is_none() {
                     load.add_pending(node, entry);
@@ -101,13 +144,5 @@ impl Lead<'_> {
         }
         let all = all.into_iter().map(|work| Source::Foreign.has(work));
         (all.collect(), load)
-    }
-
-    /// The entries of the operations that a node has last reported as in progress, each with its resource.
-    fn pending_on(&self, node: &NodeName) -> impl Iterator<Item = (&str, &Element)> {
-        let status = self.local.facts.status_of(node).into_iter();
-        let histories = status.flat_map(|it| it.resources.pending());
-        histories
-            .flat_map(|(resource, it)| history::pending(it).map(|entry| (resource.as_str(), entry)))
     }
 }

@@ -46,6 +46,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// Key in an order's `record` that says how a failure changes the fail count: `INFINITY`, or a number to add. It is not
 /// written to the history.
 pub(crate) const FAIL_OFFSET: &str = "#fail-offset";
+/// Key in an order's `record` that marks the stop of a healthy replica, which the other copies of the clone need not wait for. The key is
+/// in the history while the stop is pending. So a new coordinator finds it there, even after a clean-up has erased the replica's past.
+pub(crate) const REPLICA_STOP: &str = "replica-stop";
 /// Key for the time since which a resource is reserved for this node, which is shutting down (`shutdown-lock`). It is
 /// written to the history, where later decisions find it.
 pub(crate) const LOCK: &str = "#shutdown-lock";
@@ -746,6 +749,7 @@ impl Executor {
         let mut record = job.record.clone();
         let offset = record.remove(FAIL_OFFSET);
         let lock = record.remove(LOCK);
+        record.remove(REPLICA_STOP);
         if current.ordered.is_some() {
             // Record what the resource actually runs with, not what it should run with; otherwise nobody would notice
             // that it must restart.

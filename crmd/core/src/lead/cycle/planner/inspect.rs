@@ -174,7 +174,10 @@ impl Planner {
     pub(in crate::lead) fn deadline(&self, now_ms: u64) -> Option<u64> {
         let actions = self.transitions.iter().filter_map(Transition::deadline);
         let review = self.review_ms.filter(|at_ms| *at_ms > now_ms);
-        actions.chain(review).min()
+        actions
+            .chain(review)
+            .chain(self.overtaking.deadline())
+            .min()
     }
 
     pub(in crate::lead) fn recheck_at_s(&self) -> Option<i64> {

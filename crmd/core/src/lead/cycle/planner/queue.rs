@@ -32,8 +32,9 @@ impl Planner {
     }
 
     /// Begins an action. Returns it with the id of its transition, unless it only orders others.
-    pub(in crate::lead) fn take_turn(&mut self, turn: Turn) -> Option<(u64, Action)> {
+    pub(in crate::lead) fn take_turn(&mut self, now_ms: u64, turn: Turn) -> Option<(u64, Action)> {
         let action = self.transition_mut(turn.transition)?.take(turn.rank)?;
+        self.watch_for_overtaking(now_ms, turn.transition, action.id);
         Some((turn.transition, action))
     }
 

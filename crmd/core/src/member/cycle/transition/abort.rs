@@ -37,6 +37,23 @@ impl Transition {
         has_any
     }
 
+    /// Aborts the plans that have a start or a promotion which waits for this action, directly or through other actions.
+    pub(crate) fn abort_changes_behind(&mut self, id: u32) {
+        let Some(relations) = &self.relations else {
+            return;
+        };
+        let (mut open, mut seen, mut families) = (vec![id], BTreeSet::new(), BTreeSet::new());
+        while let Some(id) = open.pop() {
+            for next in self.followers(id).filter(|it| seen.insert(it.id)) {
+                open.push(next.id);
+                if ["start", "promote"].contains(&&*next.operation) && self.is_planned(next.id) {
+                    families.extend(relations.family_of_action(next.id));
+                }
+            }
+        }
+        self.abort_families(families);
+    }
+
     /// Aborts the plans of some families, and of those that wait for an action which now never succeeds.
     fn abort_families(&mut self, mut families: BTreeSet<Family>) {
         let Some(relations) = self.relations.clone().filter(|_| !families.is_empty()) else {
