@@ -258,6 +258,7 @@ fn a_running_service_gets_a_check_that_drills_use_and_loses_it() {
         &cluster.refused(&misplaced.replace("nginx.conf", "other.conf"), 78),
         "other-server cannot start",
     );
+    let before = site.process();
     let set = |words: &str| format!("systole service set web {words} --yes --hold 0");
     assert_has(
         &cluster.refused(&set("--check http://localhost/helth"), 78),
@@ -271,16 +272,18 @@ fn a_running_service_gets_a_check_that_drills_use_and_loses_it() {
     for check in ["'curl -sf --noproxy \"*\" http://localhost/'", "80", URL] {
         cluster.run(&set(&format!("--check {check}")));
     }
-    assert_eq!(site.starts(), 1);
+    assert_eq!(site.process(), before);
     let report = cluster.tells(drill, &[URL]);
     assert!(!(report + &site.status()).contains(unnoticed));
 
     cluster.run("sed -i s/192.0.2.100:80/80/ /run/lab/nginx.conf");
     cluster.run(&set("ip=192.0.2.101"));
     cluster.tells("systole status", &["Nothing is wrong"]);
-    let starts = site.starts();
+    let servers = || ["alpha", "beta"].map(|node| cluster.lab.sh(node, "pgrep -x nginx").text);
+    let before = servers();
+    assert_ne!(before.concat(), "");
     cluster.run(&set("--no-check"));
     cluster.tells("systole status", &["Nothing is wrong", unnoticed]);
     assert!(!cluster.run("cibadmin -Q").contains("web-check"));
-    assert_eq!(site.starts(), starts);
+    assert_eq!(servers(), before);
 }
