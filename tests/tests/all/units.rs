@@ -752,7 +752,20 @@ fn the_cluster_knows_the_servers_in_its_units() {
 #[ignore = "needs a lab"]
 fn only_the_packaged_instances_that_rival_a_resource_are_named() {
     let test = "packaged instances";
-    let Some(hosts) = executable(test).and_then(|program| Hosts::boot(test, &program, &[])) else {
+    let package = [
+        (
+            "lib/ocf/resource.d/systole/redis",
+            include_str!("../../../agents/ocf/systole/redis"),
+            0o755,
+        ),
+        (
+            "lib/ocf/resource.d/systole/postgresql",
+            include_str!("../../../agents/ocf/systole/postgresql"),
+            0o755,
+        ),
+    ];
+    let Some(hosts) = executable(test).and_then(|program| Hosts::boot(test, &program, &package))
+    else {
         return;
     };
     hosts.form_cluster("instances");
