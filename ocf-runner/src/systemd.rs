@@ -27,8 +27,9 @@ pub(crate) fn runs() -> bool {
 
 /// The script that runs a whole operation in one process, so that one timeout covers it and killing that process ends
 /// it.
-const OPERATE: [&str; 3] = [
+const OPERATE: [&str; 4] = [
     include_str!("systemd/servers.sh"),
+    include_str!("systemd/daemons.sh"),
     include_str!("systemd/hang.sh"),
     include_str!("systemd.sh"),
 ];

@@ -28,7 +28,7 @@ ask() {
 look() {
 	ask show --property=LoadState,ActiveState,Type,Result,ExecMainStatus,DropInPaths,NeedDaemonReload,Job \
 		--property=ControlGroup,KillMode,ExecMainPID,ConsistsOf,BoundBy,TriggeredBy,Triggers,Requires,Wants,BindsTo \
-		--property=Id,MainPID,RemainAfterExit,SourcePath,SendSIGKILL -- "${1:-$unit}"
+		--property=Id,MainPID,RemainAfterExit,SourcePath,SendSIGKILL,StateChangeTimestampMonotonic -- "${1:-$unit}"
 }
 
 # Sets $value to the property $1 of the last answer.
@@ -337,7 +337,7 @@ stop)
 			for listener in $listeners; do drain "$listener"; done
 			drain "$unit"
 			if is_down; then
-				$expects_server || forget_server "$unit"
+				if $expects_server; then expect_server "$unit"; else forget_server "$unit"; fi
 				exit 0
 			fi
 		fi

@@ -53,7 +53,7 @@ measure() {
 signal_doomed() {
 	left=
 	for entry in $doomed; do
-		inspect "${entry%:*}" && [ "$born" = "${entry#*:}" ] && left="$left ${entry%:*}"
+		still_runs "$entry" && left="$left ${entry%:*}"
 	done
 	[ -n "$left" ] || return 1
 	kill -s "$1" $left

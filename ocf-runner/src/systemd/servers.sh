@@ -7,6 +7,10 @@
 
 # After this many clock ticks, any process of a forking unit is taken for its server.
 lasting_ticks=500
+# A server has this many clock ticks to listen again after a start or a reload of its unit.
+starting_ticks=30000
+# A server that replaces its own process has this many.
+replacing_ticks=1000
 # A server that its unit has left running gets SIGTERM after this many clock ticks.
 term_ticks=300
 
@@ -48,26 +52,19 @@ list_members() {
 	done
 }
 
-# Prints the sockets that wait for clients. A UDP socket with a port above 32767 is taken for a client's own.
-listening_sockets() {
-	grep -hsE '^ *[0-9]+: [0-9A-F:]+ [0-9A-F:]+ 0A |^ *[0-9]+: [0-9A-F]+:[0-7]... 0+:0000 07 ' \
-		/proc/net/tcp /proc/net/tcp6 /proc/net/udp /proc/net/udp6 |
-		while read -r _ _ _ _ _ _ _ _ _ inode _; do echo "$inode"; done
+# Whether the process $1, which is given as ID:START, still runs.
+still_runs() {
+	inspect "${1%:*}" && [ "$born" = "${1#*:}" ]
 }
 
-# Prints "PROCESS SOCKET" for each of the sockets $1 that one of the processes $2 has open.
-open_sockets() {
-	[ -n "$1" ] && [ -n "$2" ] || return 0
-	# shellcheck disable=SC2046
-	find $(printf '/proc/%s/fd ' $2) -lname 'socket:*' -printf '%h %l\n' 2>/dev/null |
-		grep -F "$(printf '[%s]\n' $1)" | tr -cd '0-9 \n'
-}
-
-# The record of the unit $1 has four lines:
+# The record of the unit $1 has these lines. Times are in clock ticks.
 #   $evidence   "proven" if the server has a port or a PID file, "lasting" if it has only stayed, and "main" for any other main process
-#   $seen_at    when the server was last seen, in clock ticks
+#   $seen_at    when the whole server was last seen; then $missed_at, when a part of it was first missed
 #   $servers    its processes, each as ID:START, because an id is used again
 #   $sockets    the sockets on which they listen
+#   $ports      the TCP ports of those sockets
+#   $daemons    ID:START,MARK for each mark of each daemon; a young daemon has the empty mark
+#   $change     systemd's stamp of the unit's last start or reload; then $unchanged_at and $changed_at, between which that took place
 record_of() {
 	record=/run/systemd/system/$1.d/systole.server
 }
@@ -75,11 +72,20 @@ record_of() {
 # Reads the record of the unit $1, and keeps only the processes that still run.
 recall() {
 	record_of "$1"
-	evidence='' seen_at=0 recorded='' servers='' sockets=''
+	evidence='' seen_at=0 missed_at='' recorded='' servers='' sockets='' ports='' daemons='' change=none unchanged_at=0 changed_at=0
 	[ -r "$record" ] || return 0
-	{ read -r evidence; read -r seen_at; read -r recorded; read -r sockets; } <"$record"
+	{
+		read -r evidence
+		read -r seen_at missed_at
+		read -r recorded
+		read -r sockets
+		read -r ports
+		read -r daemons
+		read -r change unchanged_at changed_at
+	} <"$record"
+	daemons=${daemons:+ $daemons}
 	for entry in $recorded; do
-		inspect "${entry%:*}" && [ "$born" = "${entry#*:}" ] && servers="$servers $entry"
+		! still_runs "$entry" || servers="$servers $entry"
 	done
 }
 
@@ -88,7 +94,8 @@ remember() {
 	[ "$verb" != monitor ] && [ -d /run/systemd/system ] || return 0
 	(
 		umask 022
-		mkdir -p "${record%/*}" && printf '%s\n' "$evidence" "$(ticks)" "$servers" "$sockets" >"$record.$$" && mv "$record.$$" "$record"
+		mkdir -p "${record%/*}" && printf '%s\n' "$evidence" "$seen_at $missed_at" "$servers" "$sockets" "$ports" "$daemons" \
+			"${change:-none} $unchanged_at $changed_at" >"$record.$$" && mv "$record.$$" "$record"
 	) 2>/dev/null
 }
 
@@ -100,26 +107,6 @@ add_servers() {
 
 server_ids() {
 	for entry in $servers; do printf '%s ' "${entry%:*}"; done
-}
-
-# Adds the members that listen or that a PID file names, and the members that have started those, such as a supervisor.
-add_proven_servers() {
-	[ -n "$members" ] || return 1
-	pairs=$(open_sockets "$(listening_sockets)" "$members")
-	proven=$(echo "$pairs" | cut -d ' ' -f 1 | uniq)
-	for file in /run/*.pid /run/*/*.pid; do
-		id=
-		[ -f "$file" ] && { read -r id _ <"$file"; } 2>/dev/null
-		[ -n "$id" ] && is_among "$id" "$members" && proven="$proven $id"
-	done
-	[ -n "$proven" ] || return 1
-	servers='' evidence=proven sockets=$(echo "$pairs" | cut -d ' ' -f 2 | sort -u | paste -sd ' ' -)
-	for ancestor in $proven; do
-		while is_among "$ancestor" "$members" && inspect "$ancestor"; do
-			add_servers "$ancestor"
-			ancestor=$parent
-		done
-	done
 }
 
 # Whether a stop of the unit leaves processes running. For an init script, that is not the choice of its author.
@@ -136,34 +123,47 @@ is_unwatched() {
 	is RemainAfterExit yes || is_init_script || { is Type forking && is ExecMainPID 0; }
 }
 
-# Looks for the server of the active unit $1. Fails if it has none; $evidence then says whether it had one.
+# Looks for the server of the active unit $1. Fails if it has none; $evidence then says whether it had one. Also fails if only one of its
+# daemons is gone, and then sets $lost_daemon to the reason.
 has_server() {
 	recall "$1"
-	if [ "$evidence" != proven ] || [ -z "$servers" ]; then
-		list_members
-		add_proven_servers
+	now=$(ticks) missing='' lost_daemon=''
+	property StateChangeTimestampMonotonic
+	if [ "$change" != "${value:-0}" ]; then
+		change=${value:-0} unchanged_at=$seen_at changed_at=$now missed_at=''
+		forget_marks
 	fi
-	if [ -z "$servers" ]; then
-		case $evidence in
-		proven|lasting)
-			# A reload, an upgrade or a restart may have replaced it with a process that does not listen yet.
-			for member in $members; do
-				inspect "$member" || continue
-				if [ "$born" -lt "$seen_at" ] || is_among "$parent" "$members"; then continue; fi
-				[ "$evidence" = lasting ] || return 0
-				add_servers "$member"
-			done ;;
-		*)
-			is_init_script || { is Type forking && ! spares_children; } || return 1
-			now=$(ticks)
-			for member in $members; do
-				inspect "$member" && [ $((now - born)) -ge $lasting_ticks ] && add_servers "$member" && evidence=lasting
-			done ;;
-		esac
+	list_ended_daemons
+	! needs_search || search_daemons
+	[ -n "$servers" ] || [ "$evidence" = proven ] || add_lasting_servers
+	is_unwatched || missing=
+	if [ -n "$servers" ] && [ -z "$missing" ]; then
+		seen_at=$now missed_at=''
+		remember
+		return 0
 	fi
-	[ -n "$servers" ] || return 1
+	[ "$evidence" = proven ] || return 1
+	missed_at=${missed_at:-$now}
 	remember
-	return 0
+	! awaits_successor || return 0
+	[ -n "$servers" ] || return 1
+	# One of the other daemons may be about to start the missing one again.
+	[ $((now - missed_at)) -ge $lasting_ticks ] || return 0
+	lost_daemon=$(describe_missing $missing)
+	return 1
+}
+
+# Takes the members that have stayed for the server of a unit without a port or a PID file, or those that have replaced such a server.
+add_lasting_servers() {
+	if [ "$evidence" = lasting ]; then
+		for member in $members; do
+			! is_new_orphan "$member" || add_servers "$member"
+		done
+	elif is_init_script || { is Type forking && ! spares_children; }; then
+		for member in $members; do
+			inspect "$member" && [ $((now - born)) -ge $lasting_ticks ] && add_servers "$member" && evidence=lasting
+		done
+	fi
 }
 
 has_main_process() {
@@ -192,9 +192,8 @@ ask_init_script() {
 		[123],*) lost="'$script status' says that the server is not running"; return 0 ;;
 		esac
 	fi
-	file=$(declared PIDFILE | sed "s|\${\?NAME}\?|$(declared NAME)|") id=
-	[ -f "$file" ] && { read -r id _ <"$file"; } 2>/dev/null
-	case $id in ''|*[!0-9]*) return 0 ;; esac
+	file=$(declared PIDFILE | sed "s|\${\?NAME}\?|$(declared NAME)|")
+	read_pid_file "$file" || return 0
 	inspect "$id" || lost="the process that $file names has ended"
 }
 
@@ -245,6 +244,8 @@ judge_part() {
 	elif is ActiveState active; then
 		if has_server "$1"; then
 			has_running_part=true
+		elif [ -n "$lost_daemon" ]; then
+			lost="in $1, $lost_daemon" lost_unit=$1
 		elif has_main_process; then
 			has_running_part=true
 			[ -n "$evidence" ] || { evidence=main; remember; }
@@ -271,6 +272,7 @@ judge() {
 	if is_unwatched; then
 		! has_server "$unit" || return 0
 		had_server && ! has_main_process && lost='no process of the server is left'
+		lost=${lost_daemon:-$lost}
 		[ -n "$lost$members" ] || [ "$verb" = stop ] || ! is_init_script || ask_init_script
 	fi
 	[ -z "$lost" ] && ! has_main_process || return 0
@@ -314,6 +316,13 @@ end_server() {
 		sleep 0.2
 		recall "$1"
 	done
+}
+
+# Keeps the record of the unit $1 beyond its stop. No process that exists now can be the server that the next start must bring back.
+expect_server() {
+	recall "$1"
+	seen_at=$(ticks)
+	remember
 }
 
 forget_server() {

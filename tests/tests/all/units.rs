@@ -4,6 +4,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
+mod daemons;
+
 use std::{
     fs,
     thread::sleep,
