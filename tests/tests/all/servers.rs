@@ -24,6 +24,8 @@ use tests::{
 
 /// Less than the timeout of a unit's stop, so a server that is left to hang until then fails the test.
 const RECOVERY: Wait = Wait::up_to(Duration::from_secs(60)).every_ms(100);
+/// Less than a client needs to notice by itself that an address has moved.
+const MOVE: Duration = Duration::from_secs(15);
 
 #[test]
 #[ignore = "slow: needs the machine to itself, root and debootstrap"]
@@ -49,7 +51,8 @@ fn root_with_servers(test: &str) -> Option<PathBuf> {
     let packages = SERVERS.each_ref().map(|it| it.packages).join(" ");
     let set_up = SERVERS.each_ref().map(|it| it.set_up).join("\n");
     let units = SERVERS.each_ref().map(|it| it.unit).join(" ");
-    let script = format!("add {packages}\n{set_up}\nsystemctl disable {units}\n");
+    // The nodes lack the package resource-agents, so they need arping to announce an address.
+    let script = format!("add iputils-arping {packages}\n{set_up}\nsystemctl disable {units}\n");
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("servers-{release}"));
     let at = dir.join("root");
     root::keep(&dir, &script, || root::install(&at, &release, &[], &script)).unwrap();
@@ -100,19 +103,30 @@ impl Site {
     /// Sends a signal to all processes of the server, and returns how long its client has to wait.
     fn outage_after(&self, signal: &str, server: &Server) -> Duration {
         let home = self.home(server);
-        let processes = self.processes(home, server);
-        assert_ne!(processes, "", "{} runs on {home}", server.unit);
-        // A worker may have ended by itself meanwhile.
+        let processes = self.freeze(home, server);
         self.hosts.sh(home, &format!("kill -{signal} {processes}"));
         let began = Instant::now();
-        self.until_served(server, signal, || true);
+        // A stop continues the frozen processes, and an answer that they give then does not end the outage.
+        let left = format!("ps -o stat= -p '{processes}' | grep -v Z");
+        self.until_served(server, signal, || {
+            self.hosts.sh(home, &left).text.is_empty()
+        });
         let outage = began.elapsed();
         self.hosts.on(home, "crm_resource --wait");
-        let left = format!("ps -o stat= -p '{processes}' | grep -v Z");
-        assert_eq!(self.hosts.sh(home, &left).text, "", "{}", server.unit);
         self.types(&format!("cleanup {}", server.unit));
         self.hosts.on(home, "crm_resource --wait");
         outage
+    }
+
+    /// Freezes all processes of the server, including those that it forks meanwhile, and returns their ids.
+    fn freeze(&self, node: &str, server: &Server) -> String {
+        Wait::USUAL.find("every process is frozen", || {
+            let processes = self.processes(node, server);
+            assert_ne!(processes, "", "{} runs on {node}", server.unit);
+            // A worker may have ended by itself meanwhile.
+            self.hosts.sh(node, &format!("kill -STOP {processes}"));
+            (self.processes(node, server) == processes).then_some(processes)
+        })
     }
 
     /// Returns the time from the command until the client is served by the next node.
@@ -125,6 +139,7 @@ impl Site {
             self.until_served(server, "the move", || self.has_address(next, server));
             began.elapsed()
         });
+        assert!(outage < MOVE, "{} moves in {outage:?}", server.unit);
         assert_eq!(self.processes(home, server), "", "{}", server.unit);
         let status = self.hosts.on(next, "systole status");
         assert!(status.contains("Nothing is wrong"), "{status}");
