@@ -51,8 +51,8 @@ fn root_with_servers(test: &str) -> Option<PathBuf> {
     let packages = SERVERS.each_ref().map(|it| it.packages).join(" ");
     let set_up = SERVERS.each_ref().map(|it| it.set_up).join("\n");
     let units = SERVERS.each_ref().map(|it| it.unit).join(" ");
-    // The nodes lack the package resource-agents, so they need arping to announce an address.
-    let script = format!("add iputils-arping {packages}\n{set_up}\nsystemctl disable {units}\n");
+    // The nodes have neither arping nor the package resource-agents, so the moves also show that an address is announced without them.
+    let script = format!("add {packages}\n{set_up}\nsystemctl disable {units}\n");
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("servers-{release}"));
     let at = dir.join("root");
     root::keep(&dir, &script, || root::install(&at, &release, &[], &script)).unwrap();

@@ -83,6 +83,9 @@ is_settled() {
 }
 
 mac="$(ip -o link show dev net1 | sed 's/.*link.ether \([^ ]*\) .*/\1/')"
+# An address is announced even if the usual programs for that do not work.
+ln -s /bin/false "$HA_SBIN_DIR/send_arp"
+ln -s /bin/false "$HA_SBIN_DIR/arping"
 for address in 192.0.2.1/24 2001:db8::1/64; do
 	export OCF_RESKEY_ip="${address%/*}"
 	on $other ip address add "$address" dev net3
@@ -95,9 +98,7 @@ for address in 192.0.2.1/24 2001:db8::1/64; do
 	on $other ip address delete "$address" dev net3
 	! knows "$mac" || fail 'the neighbour knows too early'
 	expect 0 '' start
-	if [ "$address" != 192.0.2.1/24 ] || [ "${said#*cannot be announced}" = "$said" ]; then
-		until_true knows "$mac"
-	fi
+	until_true knows "$mac"
 	ip address show dev net1 | grep -q " $address " || fail "$address has another mask: $(ip address show dev net1)"
 	expect 0 '' start
 	expect 0 '' monitor
@@ -111,6 +112,7 @@ for address in 192.0.2.1/24 2001:db8::1/64; do
 	expect 0 '' stop
 	expect 7 '' monitor
 done
+rm "$HA_SBIN_DIR/send_arp" "$HA_SBIN_DIR/arping"
 
 # The first of several addresses probes the others too. A note that one is free serves one start, and a duplicate gets none.
 on $other ip address add 192.0.2.3/24 dev net3
