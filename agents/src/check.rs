@@ -149,7 +149,10 @@ fn shorten_stop_of_hung_server(call: &Call, settings: &Settings) {
 }
 
 fn server_hang_marker_path(call: &Call) -> Option<PathBuf> {
-    Some(ocf_runner::hang_note(&call.scratch_dir, call.meta(SERVER)?))
+    Some(ocf_runner::hang_marker_path(
+        &call.scratch_dir,
+        call.meta(SERVER)?,
+    ))
 }
 
 /// A check is also stopped alone, as when it is changed.

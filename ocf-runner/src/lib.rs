@@ -24,4 +24,4 @@ pub use locate::{Agent, LocateError};
 pub use programs::KnownProgram;
 pub use runner::{Config, MetadataError, Runner};
 pub use shipped::{SHIPPED, STAND_INS};
-pub use systemd::hang_note;
+pub use systemd::hang_marker_path;

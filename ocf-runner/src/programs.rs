@@ -1,25 +1,27 @@
-//! What has to be known of single servers and of the programs around them. Everything else is found out from their units,
-//! processes and sockets. Other code asks this table, and compares no names.
+//! A table of facts about specific server programs, their agents and their helper programs. It holds only what cannot be discovered from a
+//! server's systemd unit, processes and sockets. Other code looks a name up here instead of comparing program names itself.
 
-use Trait::*;
+use ProgramFact::*;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Trait {
-    /// The server of this agent or unit keeps no data, and its processes have this name.
+enum ProgramFact {
+    /// The server that this agent or unit runs stores no data, so it is safe to kill. The value is the name of the server's processes.
     Stateless(&'static str),
-    /// A process of this name only stands in for a server that runs elsewhere, such as in a container.
+    /// A process of this name is not the server itself. It is a client or proxy for a server that runs elsewhere, such as in a container.
     StandsIn,
-    /// Packages start the server of this agent as one of these units.
+    /// The systemd units, separated by spaces, with which distribution packages start the same server as this agent does.
     HasUnits(&'static str),
-    /// Those units read a configuration whose path begins in one of these ways. With any other, the agent runs a second instance.
+    /// The path prefixes, separated by spaces, of the configuration that the packaged systemd units read. If the agent is given a
+    /// configuration with another path, it runs a separate instance of the server, which does not conflict with those units.
     HasConfiguration(&'static str),
-    /// This agent can stop its resource only while this unit runs.
+    /// The systemd unit that must still be running when this agent stops its resource, such as `docker.service` for a container.
     Needs(&'static str),
 }
 
-/// The names of agents, units or processes, and what is known of them. All rows that fit a name count.
+/// Each row has names of agents, units or processes, separated by spaces, and the facts about them. If a name is in several rows, the facts
+/// of all those rows apply.
 #[rustfmt::skip]
-const TABLE: &[(&str, &[Trait])] = &[
+const TABLE: &[(&str, &[ProgramFact])] = &[
     // Web servers and proxies.
     ("apache", &[Stateless("apache2"), HasUnits("apache2 httpd")]),
     ("apache2", &[Stateless("apache2")]),
@@ -51,44 +53,46 @@ const TABLE: &[(&str, &[Trait])] = &[
     ("Pure-FTPd", &[HasUnits("pure-ftpd")]),
     ("rsyncd", &[HasUnits("rsync rsyncd")]),
     ("zabbixserver", &[HasUnits("zabbix-server")]),
-    // Containers and machines.
+    // Containers and virtual machines.
     ("docker docker-compose", &[Needs("docker.service"), StandsIn]),
     ("docker-proxy podman podman-compose conmon rootlessport pasta slirp4netns nerdctl ctr kubectl", &[StandsIn]),
     ("lxc-start machinectl virsh ssh systemd-run", &[StandsIn]),
 ];
 
-/// The type of an agent, or the name of a unit or a process.
+/// The name of an agent, a systemd unit or a process, with methods that look it up in the table of known programs.
 #[derive(Clone, Copy, Debug)]
 pub struct KnownProgram<'n>(&'n str);
 
 impl<'n> KnownProgram<'n> {
-    /// Takes any name. Nothing is known of most.
+    /// Wraps a name for lookups. The name need not be in the table of known programs; if it is not, the lookups find nothing.
     #[must_use]
     pub fn named(name: &'n str) -> Self {
         Self(name)
     }
 
-    /// Returns the name of the server's processes, if it keeps no data and may be killed.
+    /// Returns the process name of the server that this agent or unit runs, if that server stores no data and is therefore safe to kill.
     #[must_use]
-    pub fn stateless_process(self) -> Option<&'static str> {
-        self.traits().find_map(|it| match it {
+    pub fn stateless_server_process_name(self) -> Option<&'static str> {
+        self.facts().find_map(|it| match it {
             Stateless(name) => Some(name),
             _ => None,
         })
     }
 
-    /// Returns whether a process of this name says nothing about the state of the server that it stands for.
+    /// Returns whether a process of this name is only a client or proxy for a server that runs elsewhere, such as `docker-proxy`. The state
+    /// of such a process says nothing about the health of the real server.
     #[must_use]
-    pub fn stands_in(self) -> bool {
-        self.traits().any(|it| it == StandsIn)
+    pub fn stands_in_for_server(self) -> bool {
+        self.facts().any(|it| it == StandsIn)
     }
 
-    /// Returns the units as which packages would start the same server as an agent with this configuration file or folder. A node
-    /// has only some of them, and one may be an alias of an earlier one.
+    /// Returns the systemd units with which distribution packages would start the same server as this agent. `configuration` is the
+    /// configuration file or folder that the agent is given; if the packaged units do not read it, the list is empty. The list covers
+    /// several distributions, so a node has only some of the units, and one may be an alias of an earlier one.
     #[must_use]
-    pub fn packaged_units(self, configuration: Option<&str>) -> Vec<&'static str> {
+    pub fn packaged_units_for_same_server(self, configuration: Option<&str>) -> Vec<&'static str> {
         let mut units = Vec::new();
-        for known in self.traits() {
+        for known in self.facts() {
             match (known, configuration.map(|path| format!("{path}/"))) {
                 (HasUnits(names), _) => units.extend(names.split(' ')),
                 (HasConfiguration(usual), Some(path))
@@ -102,22 +106,22 @@ impl<'n> KnownProgram<'n> {
         units
     }
 
-    pub(crate) fn needed_unit(self) -> Option<&'static str> {
-        self.traits().find_map(|it| match it {
+    pub(crate) fn unit_needed_for_stop(self) -> Option<&'static str> {
+        self.facts().find_map(|it| match it {
             Needs(unit) => Some(unit),
             _ => None,
         })
     }
 
-    fn traits(self) -> impl Iterator<Item = Trait> {
+    fn facts(self) -> impl Iterator<Item = ProgramFact> {
         let rows = TABLE.iter();
         let own = rows.filter(move |(names, _)| names.split(' ').any(|it| it == self.0));
-        own.flat_map(|(_, traits)| traits.iter().copied())
+        own.flat_map(|(_, facts)| facts.iter().copied())
     }
 }
 
-/// The names of all processes that only stand in for a server, between spaces.
-pub(crate) fn stand_ins() -> String {
+/// Returns the names, separated by spaces, of all processes that are only a client or proxy for a server that runs elsewhere.
+pub(crate) fn stand_in_names() -> String {
     let rows = TABLE.iter().filter(|row| row.1.contains(&StandsIn));
     Vec::from_iter(rows.map(|row| row.0)).join(" ")
 }
@@ -128,7 +132,11 @@ mod tests {
 
     #[test]
     fn a_second_instance_has_no_packaged_unit() {
-        let first = |agent, path| KnownProgram::named(agent).packaged_units(path).pop();
+        let first = |agent, path| {
+            KnownProgram::named(agent)
+                .packaged_units_for_same_server(path)
+                .pop()
+        };
         assert_eq!(first("galera", None), Some("mysqld"));
         assert_eq!(first("mysql", Some("/etc/mysql/my.cnf")), Some("mysqld"));
         assert_eq!(first("mysql", Some("/srv/shop/my.cnf")), None);

@@ -181,14 +181,15 @@ impl Runner {
             Err(outcome) => *outcome,
         };
         outcome.started_wall_s = started_wall_s;
-        // The daemon marks its operations, and a tool must not change the host.
+        // Some agents need a systemd unit, such as Docker's, to stop their resource, so that unit is ordered to stop after the cluster. Only
+        // the daemon may change the host like this, not a command-line tool. `action.mark` is set only in the daemon's operations.
         let is_running = outcome.rc == 0 && ["start", "monitor"].contains(&&*action.operation);
         if is_running
             && action.class == "ocf"
             && !action.mark.is_empty()
             && let Some(keeper) = systemd::keeper(&self.config, action)
         {
-            // If this fails, the next monitor tries it again.
+            // A failure to write the unit's shutdown order is ignored, because the resource's next monitor tries again.
             let _ = keeper.run().await;
         }
         outcome
@@ -391,7 +392,11 @@ fn outcome_of(action: &Action, agent: &Agent, done: Finished) -> Outcome {
         End::Exited(exit) => {
             let (rc, reason) = interpret(action, agent, exit, &stdout, &stderr);
             match agent {
-                Agent::Systemd(_) => (Status::Done, rc, systemd::with_cause(reason, &stdout)),
+                Agent::Systemd(_) => (
+                    Status::Done,
+                    rc,
+                    systemd::append_journal_errors(reason, &stdout),
+                ),
                 _ => (Status::Done, rc, reason),
             }
         }

@@ -2,7 +2,7 @@
 
 mod journal;
 
-pub(crate) use journal::with_cause;
+pub(crate) use journal::append_journal_errors;
 
 use crate::{
     Config,
@@ -38,16 +38,16 @@ const OPERATE: [&str; 4] = [
 /// ready really would.
 pub(crate) const DEFAULT_LIMIT: Duration = Duration::from_secs(20);
 
-/// Returns the file by which a check tells the next stop of a unit's resource that its server hangs. The file holds the number of
-/// milliseconds after which that stop kills a server that does nothing.
+/// Returns the path of the file that a failed health check writes to tell the next stop of a systemd resource that the server hangs. The
+/// file holds a number of milliseconds. The stop kills the server once the server has been idle for that long.
 #[must_use]
-pub fn hang_note(scratch_dir: &Path, resource: &str) -> PathBuf {
+pub fn hang_marker_path(scratch_dir: &Path, resource: &str) -> PathBuf {
     let primitive = resource.split(':').next().unwrap_or(resource);
     scratch_dir.join(format!("{primitive}.hangs"))
 }
 
-/// The script is an argument of the shell, so an init script that looks for its server with `pgrep -f` would find the words of its
-/// comments.
+/// Returns the shell script without its comment lines. The script is passed on the shell's command line, so an init script that looks for
+/// its server with `pgrep -f` could otherwise match a word in a comment and mistake this shell for the server.
 fn script() -> String {
     let lines = OPERATE.iter().flat_map(|file| file.lines());
     Vec::from_iter(lines.filter(|line| !line.trim_start().starts_with('#'))).join("\n")
@@ -69,22 +69,23 @@ pub(crate) fn program(config: &Config, action: &Action, unit: &str) -> Option<Pr
         ms => ms.into(),
     };
     let (systemctl, scratch_dir) = (&config.systemctl, config.scratch_dir.as_deref());
-    let note = scratch_dir.map(|dir| hang_note(dir, &action.resource));
+    let note = scratch_dir.map(|dir| hang_marker_path(dir, &action.resource));
     Some(match systemctl.exists() {
         true => Program::new("/bin/sh")
             .args(["-c", &script()])
             .arg(systemctl)
             .args([verb, unit, &timeout_ms.to_string()])
             .arg(note.unwrap_or_default())
-            .env("stand_ins", programs::stand_ins()),
+            .env("stand_in_names", programs::stand_in_names()),
         // Running it fails with an error that names the missing program.
         false => Program::new(systemctl),
     })
 }
 
-/// The command that keeps the unit which an action's agent needs until the cluster has stopped, unless that is settled already.
+/// Returns a command that makes systemd, at shutdown, stop the cluster before the unit that the action's agent depends on (such as
+/// `docker.service`). Returns `None` if the agent needs no unit, systemd is not running, or a drop-in already sets that order.
 pub(crate) fn keeper(config: &Config, action: &Action) -> Option<Program> {
-    let unit = KnownProgram::named(&action.kind).needed_unit()?;
+    let unit = KnownProgram::named(&action.kind).unit_needed_for_stop()?;
     let drop_ins = Path::new(RUNTIME_UNITS).join(format!("{unit}.d"));
     let is_settled =
         ["50-systole.conf", "50-systole-needed.conf"].map(|it| drop_ins.join(it).exists());

@@ -1,8 +1,13 @@
-# Runs one operation on a systemd unit: $0 systemctl, $1 start|stop|reload|monitor|adopt|keep, $2 the unit, $3 the timeout in ms,
-# $4 the file in which a check notes that the server hangs.
-# The caller's timeout ends it. The last line on standard error is shown to users as the reason.
+# Runs one operation on a systemd unit. The arguments are:
+#   $0  the path of systemctl
+#   $1  the operation: start, stop, reload, monitor, adopt (the daemon's monitor, which also puts a running unit under the cluster's
+#       control) or keep (at shutdown, stop the unit only after the cluster)
+#   $2  the unit
+#   $3  the timeout in milliseconds
+#   $4  the path of the file that a failed health check writes if the unit's server hangs
+# The caller kills the script when the timeout expires. The last line on standard error is shown to users as the reason for a failure.
 export LC_ALL=C
-verb=$1 unit=$2 timeout_ms=$3 hang_note=$4
+verb=$1 unit=$2 timeout_ms=$3 hang_marker=$4
 drop_in=/run/systemd/system/$unit.d/50-systole.conf
 needed_drop_in=/run/systemd/system/$unit.d/50-systole-needed.conf
 
@@ -66,9 +71,9 @@ has_processes() {
 	# It is no service. A mount may have started helpers that serve other mounts too.
 	*) return 1 ;;
 	esac
-	list_members
-	for member in $members; do
-		[ "$wanted" != any ] && [ "$wanted" != "$member" ] || left="${left:+$left }$member"
+	set_unit_pids
+	for unit_pid in $unit_pids; do
+		[ "$wanted" != any ] && [ "$wanted" != "$unit_pid" ] || left="${left:+$left }$unit_pid"
 	done
 	[ -n "$left" ]
 }
@@ -78,7 +83,7 @@ drain() {
 	while :; do
 		look "$1"
 		if is_down; then
-			end_server "$1"
+			terminate_leftover_server "$1"
 			has_processes || return 0
 			echo "systemd has given up stopping $1, but its processes still run: $left" >&2
 		else
@@ -140,7 +145,7 @@ drain_parts() {
 		# A part that is a resource has a stop of its own.
 		! is_resource "$part" || continue
 		drain "$part"
-		forget_server "$part"
+		delete_server_record "$part"
 		drain_parts
 	done
 }
@@ -241,17 +246,19 @@ job() {
 	done
 }
 
-# Prints what the processes of the unit $1 have logged during this operation and the $2 seconds before it.
-quote_journal() {
+# Prints the journal lines that the processes of the unit $1 have logged since $2 seconds before this script began. Each line gets the prefix
+# "Journal=", by which journal.rs finds it.
+print_unit_journal() {
 	inspect $$
 	timeout 2 journalctl --quiet --no-pager --output=cat --lines=40 --since="-$((($(ticks) - born) / 100 + 1 + $2))s" \
 		"_SYSTEMD_UNIT=$1" 2>/dev/null | sed 's/^/Journal=/'
 }
 
-# The same for the unit of the last answer, which may have been named by an alias.
-quote_own_journal() {
+# Prints the recent journal lines of the unit that `systemctl show` was last asked about, from $1 seconds before this script began. It uses
+# the unit's Id property, because $unit may be an alias, under which the journal has no entries.
+print_queried_unit_journal() {
 	property Id
-	quote_journal "${value:-$unit}" "$1"
+	print_unit_journal "${value:-$unit}" "$1"
 }
 
 fail() {
@@ -265,28 +272,28 @@ systemctl=$0
 case $1 in
 monitor|adopt)
 	settle
-	judge_calmly
+	check_for_lost_server_with_retries
 	printf '%s\n' "$said"
 	[ "$code" = 0 ] || exit "$code"
 	if [ -n "$lost" ]; then
 		echo Lost=yes
 		echo "$lost" >&2
-		quote_journal "$lost_unit" 30
+		print_unit_journal "$lost_unit" 30
 	elif is ActiveState deactivating; then
-		quote_own_journal 30
+		print_queried_unit_journal 30
 	elif ! is_down; then
 		[ "$1" = monitor ] || adopt
 	elif has_processes; then
 		echo "Left=$left"
 		echo "its processes still run: $left" >&2
 	elif is ActiveState failed || is_resource "$unit"; then
-		quote_own_journal 30
+		print_queried_unit_journal 30
 	fi ;;
 start)
 	protect
 	renew yes
 	job start
-	[ "$code" = 0 ] || { (look; quote_own_journal 0) 2>/dev/null; fail; }
+	[ "$code" = 0 ] || { (look; print_queried_unit_journal 0) 2>/dev/null; fail; }
 	# Only now has systemd loaded the units that this one pulls in, with their order.
 	before=$settings
 	protect
@@ -295,11 +302,11 @@ start)
 	# Units of these types count as started once they are executed, even if they fail right away.
 	case $said in
 	*Type=simple*|*Type=exec*|*Type=idle*) sleep 0.5; settle ;;
-	# So does an init script that puts its server into the background.
-	*) if is_init_script; then sleep 0.5; settle; fi ;;
+	# A unit made from an init script also counts as started if its background server fails right away, so wait and look again.
+	*) if is_init_script_unit; then sleep 0.5; settle; fi ;;
 	esac
-	judge_calmly
-	[ -z "$lost" ] || { echo "the unit has started without a server: $lost" >&2; quote_journal "$lost_unit" 0; exit 1; }
+	check_for_lost_server_with_retries
+	[ -z "$lost" ] || { echo "the unit has started without a server: $lost" >&2; print_unit_journal "$lost_unit" 0; exit 1; }
 	case $said in
 	*ActiveState=inactive*Type=oneshot*|*Type=oneshot*ActiveState=inactive*)
 		echo 'the unit has finished and exited; as a resource it needs RemainAfterExit=yes' >&2 ;;
@@ -307,7 +314,7 @@ start)
 		echo "the unit ended as soon as it was started: $(state)" >&2 ;;
 	*) exit 0 ;;
 	esac
-	quote_own_journal 0
+	print_queried_unit_journal 0
 	exit 1 ;;
 stop)
 	rm -f "$drop_in" "$needed_drop_in"
@@ -322,10 +329,11 @@ stop)
 		helpers=$!
 	fi
 	find_triggers
-	# This brings the records up to date. A unit that has lost its server keeps its record, so its next start must bring one back.
-	judge
+	# Update the files that record the unit's server processes before stopping it. If a server with a port or a PID file has died, its record
+	# is kept after the stop, so that the next start fails unless it brings up a server again.
+	check_for_lost_server
 	[ -n "$lost" ] && [ "$lost_unit" = "$unit" ] && [ "$evidence" = proven ] && expects_server=true || expects_server=false
-	watch_for_hang
+	start_hung_server_watcher
 	while :; do
 		close $triggers
 		if $is_closed; then close "$unit"; else job stop; fi
@@ -337,7 +345,7 @@ stop)
 			for listener in $listeners; do drain "$listener"; done
 			drain "$unit"
 			if is_down; then
-				if $expects_server; then expect_server "$unit"; else forget_server "$unit"; fi
+				if $expects_server; then require_server_at_next_start "$unit"; else delete_server_record "$unit"; fi
 				exit 0
 			fi
 		fi
@@ -347,8 +355,9 @@ stop)
 		sleep 0.2
 	done ;;
 keep)
-	# An agent needs this unit for its stop. An order in the cluster's own unit would not do: if the needed unit is a resource, its
-	# stop during a shutdown would wait for the cluster, and the cluster for that stop.
+	# An OCF agent needs this unit to stop its resource, so a drop-in makes systemd stop the unit after the cluster at shutdown. Putting
+	# After= into systole.service instead could deadlock: if the needed unit is itself a resource, systemd would delay its stop until the
+	# cluster has stopped, while the cluster waits for that stop.
 	settings="[Unit]${line}Before=systole.service"
 	! follows_cluster || settings=
 	(umask 022; mkdir -p "${needed_drop_in%/*}" && echo "$settings" >"$needed_drop_in") || exit 1

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-/// Returns the code name of this machine's release, if it runs Debian.
+/// Returns the code name of this machine's Debian release, such as `bookworm`, or `None` if the machine does not run Debian.
 pub fn release() -> Option<String> {
     let text = std::fs::read_to_string("/etc/os-release").ok()?;
     let value = |name| text.lines().find_map(|line| line.strip_prefix(name));

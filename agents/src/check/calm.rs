@@ -43,7 +43,7 @@ impl Port {
         let mut owners = sockets::owners(&listeners);
         // Ignore proxies such as docker-proxy, because their state says nothing about the server behind them. If no process remains in the
         // list, no monitor skips its test connection.
-        owners.retain(|it| !KnownProgram::named(&sockets::name_of(*it)).stands_in());
+        owners.retain(|it| !KnownProgram::named(&sockets::name_of(*it)).stands_in_for_server());
         let passed = Passed {
             at_ms: now_ms(),
             owners,

@@ -1,24 +1,26 @@
-//! Chooses the lines of a unit's journal that say why it has failed. systemd's own messages only say that it has.
+//! Picks the lines of a failed unit's journal that explain the failure, for the reason that users see. systemd's own messages only say that
+//! the unit has failed, not why.
 
-/// How the script marks a line of the journal in its output.
+/// The prefix that `systemd.sh` puts before each journal line that it prints.
 const PREFIX: &str = "Journal=";
-/// Parts of the words that servers use for an error, in lower case.
-const ERROR_WORDS: &str = "error fail fatal emerg crit panic cannot can't couldn't unable denied refused invalid unknown missing \
+/// A journal line counts as an error message if, in lower case, it contains one of these space-separated words or word stems.
+const ERROR_KEYWORDS: &str = "error fail fatal emerg crit panic cannot can't couldn't unable denied refused invalid unknown missing \
                            exception abort";
 const ERROR_PHRASES: [&str; 5] = ["could not", "no such", "not found", "in use", "no space"];
-/// The reason has to fit into a line of the status.
-const MOST_LINES: usize = 3;
-const MOST_CHARACTERS: usize = 200;
+/// The most journal lines to quote in a failure reason. The limit is low because the reason must fit on one line of `systole status`.
+const MAX_QUOTED_LINES: usize = 3;
+const MAX_QUOTED_LINE_CHARS: usize = 200;
 
-/// Adds the last lines that tell of an error to a reason, or else the very last line.
-pub(crate) fn with_cause(reason: String, output: &str) -> String {
+/// Appends quotes from the unit's journal to the failure `reason`. `output` is the output of `systemd.sh`, which contains the journal lines.
+/// Quotes the last few lines that look like error messages, or the very last line if none does.
+pub(crate) fn append_journal_errors(reason: String, output: &str) -> String {
     let lines = output.lines().filter_map(|line| line.strip_prefix(PREFIX));
     let mut lines = Vec::from_iter(lines.map(str::trim).filter(|line| !line.is_empty()));
     let last = lines.last().copied();
-    lines.retain(|line| tells_of_error(line));
+    lines.retain(|line| looks_like_error_message(line));
     let mut chosen = Vec::new();
     for line in lines.into_iter().rev() {
-        if chosen.len() < MOST_LINES && !chosen.contains(&line) {
+        if chosen.len() < MAX_QUOTED_LINES && !chosen.contains(&line) {
             chosen.insert(0, line);
         }
     }
@@ -32,16 +34,17 @@ pub(crate) fn with_cause(reason: String, output: &str) -> String {
     }
 }
 
-fn tells_of_error(line: &str) -> bool {
+fn looks_like_error_message(line: &str) -> bool {
     let line = line.to_lowercase();
-    let mut all = ERROR_WORDS.split(' ').chain(ERROR_PHRASES);
+    let mut all = ERROR_KEYWORDS.split(' ').chain(ERROR_PHRASES);
     all.any(|word| line.contains(word))
 }
 
-/// More people read the status than the journal. A secret is hidden before the line is cut, which could make it unrecognisable.
+/// Returns a journal line in quotation marks, shortened and with secrets hidden, because more people can read the cluster's status than the
+/// journal. Secrets are hidden before the line is shortened, because a truncated secret might no longer be recognised.
 fn quote(line: &str) -> String {
     let line = cib::secrets::hidden_in(&line.replace(char::is_control, " "), []);
-    let shown = String::from_iter(line.chars().take(MOST_CHARACTERS));
+    let shown = String::from_iter(line.chars().take(MAX_QUOTED_LINE_CHARS));
     let more = if shown.len() < line.len() { "…" } else { "" };
     format!("\"{shown}{more}\"")
 }
@@ -52,7 +55,7 @@ mod tests {
 
     fn cause(lines: &[&str]) -> String {
         let output = format!("Result=exit-code\n{PREFIX}{}", lines.join("\nJournal="));
-        with_cause("It failed.".to_owned(), &output)
+        append_journal_errors("It failed.".to_owned(), &output)
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Installs Debian into a folder, so that a test can have servers which this machine must not get.
+//! Installs Debian into a chroot directory, so that tests can use server packages that must not be installed on the test machine itself.
 
 use crate::run;
 use std::{env, error::Error, fs, path::Path, process::Command, time::Duration};
@@ -7,7 +7,8 @@ type Result = std::result::Result<(), Box<dyn Error + Send + Sync>>;
 
 const DOWNLOAD: Duration = Duration::from_secs(30 * 60);
 
-/// Runs first in every new root. It keeps the packages from starting their servers.
+/// The shell commands that run first in every new chroot. They stop packages from starting their servers during installation, define the
+/// function `add` that installs packages, and install systemd.
 const BEGIN: &str = "\
 export DEBIAN_FRONTEND=noninteractive
 printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d
@@ -16,7 +17,7 @@ add() { eatmydata apt-get install -y --no-install-recommends \"$@\"; }
 add systemd systemd-sysv dbus iproute2 procps
 ";
 
-/// Runs last. It disables what would only slow down a boot.
+/// The shell commands that run last in every new chroot. They clean up after the installation, and mask units that would only slow a boot.
 const END: &str = "\
 apt-get clean
 systemctl mask timers.target getty.target e2scrub_reap.service
@@ -38,7 +39,8 @@ pub fn keep(dir: &Path, recipe: &str, make: impl FnOnce() -> Result) -> Result {
     Ok(fs::write(stamp, recipe)?)
 }
 
-/// Installs a release of Debian with these files, and runs a script there, in which `add` installs packages.
+/// Installs the Debian `release` into the directory `root` with debootstrap, and writes `files` (path and content) there. Then runs `script`
+/// in that chroot. The script can call the shell function `add` to install packages.
 pub fn install(root: &Path, release: &str, files: &[(String, String)], script: &str) -> Result {
     fs::create_dir_all(root)?;
     let mut base = enclosed("debootstrap");
@@ -61,7 +63,8 @@ pub fn put(file: &Path, text: &str) -> Result {
     Ok(fs::write(file, text)?)
 }
 
-/// Returns a command whose children and mounts end with it. It ends with the thread that has started it.
+/// Returns a command that runs `program` in new PID and mount namespaces, so that none of its child processes or mounts outlive it. The
+/// program is killed if the thread that has started it ends.
 fn enclosed(program: &str) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "unshare"]);

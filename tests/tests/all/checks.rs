@@ -109,7 +109,8 @@ impl Site {
         );
     }
 
-    /// The serving node with the id of its nginx. The history would not do, because it learns of another node's start a moment late.
+    /// Returns the node that runs nginx, and the PID of that nginx. Tests detect a restart by this PID rather than by `systole history`,
+    /// because the history shows a start on another node only after a short delay.
     fn process(&self) -> (String, String) {
         let node = self.server();
         let id = self.0.on(&node, "cat /run/nginx.pid");

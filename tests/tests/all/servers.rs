@@ -1,5 +1,6 @@
-//! Adds Debian's own servers with one command each, and judges them by their clients after a kill, a freeze and a move. The servers
-//! are installed in a root of their own. The outages are printed, for the table in docs/results/performance.md.
+//! Makes each of several servers from Debian's packages a cluster service with one command. Then checks that a real client is served again
+//! after the server is killed, frozen with SIGSTOP, and moved. The servers are installed in a chroot. The test prints the length of each
+//! outage, for the table in docs/results/performance.md.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
@@ -22,9 +23,11 @@ use tests::{
     is_root, run,
 };
 
-/// Less than the timeout of a unit's stop, so a server that is left to hang until then fails the test.
-const RECOVERY: Wait = Wait::up_to(Duration::from_secs(60)).every_ms(100);
-/// Less than a client needs to notice by itself that an address has moved.
+/// How long to wait for a server to recover. This is shorter than a unit's stop timeout, so the test fails if the cluster waits out that
+/// timeout instead of killing a hung server.
+const RECOVERY_WAIT: Wait = Wait::up_to(Duration::from_secs(60)).every_ms(100);
+/// The longest outage that a move may cause. A client's ARP cache takes longer to expire, so the test fails unless the new node announces
+/// the service's IP address.
 const MOVE: Duration = Duration::from_secs(15);
 
 #[test]
@@ -33,15 +36,18 @@ fn packaged_servers_survive_a_kill_a_freeze_a_move_and_a_boot() {
     let Some(site) = Site::boot("packaged servers") else {
         return;
     };
-    let rows = SERVERS.each_ref().map(|server| site.try_out(server));
+    let rows = SERVERS
+        .each_ref()
+        .map(|server| site.measure_outages_as_table_row(server));
     println!("| server | check | kill | freeze | move |\n|---|---|---|---|---|");
     println!("{}", rows.join("\n"));
     assert_eq!(site.hosts.fenced(), Vec::<String>::new());
-    site.nothing_starts_at_a_boot();
+    site.assert_no_server_starts_at_boot();
 }
 
-/// Returns the root with all servers, which are disabled as the manual says. Prints the reason if there can be none.
-fn root_with_servers(test: &str) -> Option<PathBuf> {
+/// Builds or reuses a Debian chroot with all tested servers installed, and returns its path. Their units are disabled, as Systole's manual
+/// tells users to do. If this machine cannot build a chroot, prints why the test is skipped and returns `None`.
+fn build_chroot_with_servers(test: &str) -> Option<PathBuf> {
     let mut look = Command::new("debootstrap");
     let has_tool = run(look.arg("--version"), Duration::from_secs(10)).code == Some(0);
     let Some(release) = debian::release().filter(|_| has_tool && is_root()) else {
@@ -67,7 +73,7 @@ struct Site {
 impl Site {
     fn boot(test: &str) -> Option<Self> {
         let program = executable(test)?;
-        let root = root_with_servers(test)?;
+        let root = build_chroot_with_servers(test)?;
         let hosts = Hosts::boot_debian(test, &program, &root)?;
         fs::copy(&program, hosts.lab.dir().join("shared/systole")).unwrap();
         for node in NODES {
@@ -78,37 +84,39 @@ impl Site {
         Some(Self { hosts, root })
     }
 
-    /// Returns the server's row of the table.
-    fn try_out(&self, server: &Server) -> String {
+    /// Adds the server as a service, measures its outage after a kill, a freeze and a move, and removes the service again. Returns the
+    /// results as a row of a Markdown table.
+    fn measure_outages_as_table_row(&self, server: &Server) -> String {
         let (unit, address, check) = (server.unit, server.address, server.check);
         self.types(&format!(
             "add {unit} --address {address} --unit {unit} --check {check} --yes"
         ));
-        self.until_served(server, "its start", || true);
+        self.wait_until_client_is_served(server, "its start", || true);
         let outages = [
-            self.outage_after("KILL", server),
-            self.outage_after("STOP", server),
-            self.outage_of_move(server),
+            self.measure_outage_after_signal("KILL", server),
+            self.measure_outage_after_signal("STOP", server),
+            self.measure_outage_of_move(server),
         ];
         self.types(&format!("stop {unit} --yes"));
         for node in NODES {
             assert_eq!(self.processes(node, server), "", "{unit} on {node}");
         }
-        // The status would name a stopped service as a problem.
+        // Remove the service, because `systole status` would report a stopped service as a problem while the next server is tested.
         self.types(&format!("remove {unit} --yes"));
         let seconds = outages.map(|it| format!("{:.1} s", it.as_secs_f64()));
         format!("| {unit} | `{check}` | {} |", seconds.join(" | "))
     }
 
-    /// Sends a signal to all processes of the server, and returns how long its client has to wait.
-    fn outage_after(&self, signal: &str, server: &Server) -> Duration {
+    /// Sends `signal` to all processes of the server, and returns the time until a new server process answers a client.
+    fn measure_outage_after_signal(&self, signal: &str, server: &Server) -> Duration {
         let home = self.home(server);
         let processes = self.freeze(home, server);
         self.hosts.sh(home, &format!("kill -{signal} {processes}"));
         let began = Instant::now();
-        // A stop continues the frozen processes, and an answer that they give then does not end the outage.
+        // Stopping the unit sends SIGCONT to the frozen processes, which may then answer briefly. So only an answer that comes after all the
+        // old processes have ended counts as the end of the outage.
         let left = format!("ps -o stat= -p '{processes}' | grep -v Z");
-        self.until_served(server, signal, || {
+        self.wait_until_client_is_served(server, signal, || {
             self.hosts.sh(home, &left).text.is_empty()
         });
         let outage = began.elapsed();
@@ -118,25 +126,26 @@ impl Site {
         outage
     }
 
-    /// Freezes all processes of the server, including those that it forks meanwhile, and returns their ids.
+    /// Sends SIGSTOP to all processes of the server, repeating until no newly forked process appears. Returns their PIDs, separated by
+    /// spaces.
     fn freeze(&self, node: &str, server: &Server) -> String {
         Wait::USUAL.find("every process is frozen", || {
             let processes = self.processes(node, server);
             assert_ne!(processes, "", "{} runs on {node}", server.unit);
-            // A worker may have ended by itself meanwhile.
+            // The exit code of `kill` is ignored, because a worker process may have exited since the processes were listed.
             self.hosts.sh(node, &format!("kill -STOP {processes}"));
             (self.processes(node, server) == processes).then_some(processes)
         })
     }
 
-    /// Returns the time from the command until the client is served by the next node.
-    fn outage_of_move(&self, server: &Server) -> Duration {
+    /// Moves the service to another node, and returns the time from the `move` command until that node answers a client.
+    fn measure_outage_of_move(&self, server: &Server) -> Duration {
         let home = self.home(server);
         let next = NODES.into_iter().find(|node| *node != home).unwrap();
         let began = Instant::now();
         let outage = thread::scope(|scope| {
             scope.spawn(|| self.types(&format!("move {} {next} --yes", server.unit)));
-            self.until_served(server, "the move", || self.has_address(next, server));
+            self.wait_until_client_is_served(server, "the move", || self.has_address(next, server));
             began.elapsed()
         });
         assert!(outage < MOVE, "{} moves in {outage:?}", server.unit);
@@ -146,11 +155,12 @@ impl Site {
         outage
     }
 
-    /// The cluster runs no service any more, so whatever runs after a boot has started by itself.
-    fn nothing_starts_at_a_boot(&self) {
+    /// Reboots a node, and asserts that none of the servers runs there. All services have been removed from the cluster by now, so a running
+    /// server would have been started by systemd.
+    fn assert_no_server_starts_at_boot(&self) {
         let node = NODES[1];
         self.hosts.sh(node, "systemctl reboot");
-        RECOVERY.until("it has shut down", || self.hosts.reboots(node) > 0);
+        RECOVERY_WAIT.until("it has shut down", || self.hosts.reboots(node) > 0);
         self.hosts.wait_up(node);
         for server in &SERVERS {
             assert_eq!(self.processes(node, server), "", "{}", server.unit);
@@ -162,7 +172,12 @@ impl Site {
         self.hosts.on(NODES[0], &command);
     }
 
-    fn until_served(&self, server: &Server, after: &str, is_there: impl Fn() -> bool) {
+    fn wait_until_client_is_served(
+        &self,
+        server: &Server,
+        after: &str,
+        is_there: impl Fn() -> bool,
+    ) {
         let (root, address, client) = (self.root.display(), server.address, server.client);
         let ask = format!("to={address} chroot {root} sh -c '{client}'");
         let is_served = || is_there() && self.hosts.lab.sh("guest1", &ask).code == Some(0);
@@ -172,7 +187,7 @@ impl Site {
             logs + &self.hosts.lab.sh("guest1", &ask).text
         };
         let what = format!("{} serves after {after}", server.unit);
-        RECOVERY.until_or_show(&what, is_served, show);
+        RECOVERY_WAIT.until_or_show(&what, is_served, show);
     }
 
     fn has_address(&self, node: &str, server: &Server) -> bool {
@@ -185,7 +200,8 @@ impl Site {
         nodes.find(|node| self.has_address(node, server)).unwrap()
     }
 
-    /// Returns the ids of all processes in the control groups of whatever listens on the server's port.
+    /// Returns the PIDs of the server's processes on `node`, separated by spaces. These are all processes that share a control group with a
+    /// process that listens on the server's port.
     fn processes(&self, node: &str, server: &Server) -> String {
         let port = server.port;
         let list = format!(

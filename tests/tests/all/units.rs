@@ -449,18 +449,18 @@ fn status_names_a_cluster_unit_that_will_not_start_at_boot() {
     eventually("the status names the unit", is_named);
 }
 
-/// An init script that starts this command in the background. Its stop does nothing.
-fn init_script(command: &str) -> String {
+/// Returns the text of an init script whose start runs `command` in the background, unless `/run/broken` exists. Its stop does nothing.
+fn init_script_that_starts(command: &str) -> String {
     format!("#!/bin/sh\n[ $1 != start ] || [ -e /run/broken ] || {{ {command} & }} >/dev/null\n")
 }
 
-/// A server on this port.
+/// Returns the command line of a minimal server that listens on this TCP port.
 fn listener(port: u16) -> String {
     format!("/usr/bin/systemd-socket-activate --accept --listen 127.0.0.1:{port} /bin/true")
 }
 
 impl Units {
-    fn install_script(&self, name: &str, text: &str) {
+    fn install_init_script(&self, name: &str, text: &str) {
         fs::write(self.0.lab.dir().join("shared/script"), text).unwrap();
         self.everywhere(&format!(
             "install -D /run/lab/script /etc/init.d/{name} && systemctl daemon-reload"
@@ -479,22 +479,22 @@ impl Units {
         self.0.on(NODES[0], &kill);
     }
 
-    fn has_process(&self, command: &str) -> bool {
+    fn is_command_running(&self, command: &str) -> bool {
         self.0.sh(NODES[0], &format!("pgrep -fx '{command}'")).code == Some(0)
     }
 
-    /// The script also leaves a child that is no server.
-    fn an_init_script_is_judged_by_its_server(&self) {
+    /// Besides its server, the init script starts a `sleep` process. That process must survive a stop, and must not hide the server's death.
+    fn an_init_script_unit_fails_when_its_server_dies(&self) {
         let server = listener(4701);
-        self.install_script(
+        self.install_init_script(
             "old",
-            &init_script(&format!("sleep 4713 & {server} & sleep 0.3; :")),
+            &init_script_that_starts(&format!("sleep 4713 & {server} & sleep 0.3; :")),
         );
         self.expect("start", "old", 0);
         self.expect("check", "old", 0);
         self.signal("STOP", &server);
         self.expect("stop", "old", 0);
-        assert!(!self.has_process(&server) && self.has_process("sleep 4713"));
+        assert!(!self.is_command_running(&server) && self.is_command_running("sleep 4713"));
 
         self.expect("start", "old", 0);
         self.signal("KILL", &server);
@@ -509,8 +509,9 @@ impl Units {
         self.expect("stop", "old", 0);
     }
 
-    /// None of these scripts has ever had a server here.
-    fn an_init_script_may_tell_that_its_server_has_died(&self) {
+    /// None of these init scripts starts a server that the cluster could see running. So only the script's status action or its PID file can
+    /// show that a server has died.
+    fn init_script_status_or_pid_file_reveals_a_dead_server(&self) {
         let (dies, lsb) = (
             "start) sleep 0.1 & echo $! >/run/died.pid ;;",
             "NAME=died\nPIDFILE=\"/run/$NAME.pid\"\n",
@@ -532,7 +533,7 @@ impl Units {
             ),
             ("rules", "", "status) echo no rules; exit 3 ;;", 0),
         ] {
-            self.install_script(
+            self.install_init_script(
                 name,
                 &format!("#!/bin/sh\n{head}case $1 in\n{cases}\nesac\n"),
             );
@@ -543,8 +544,9 @@ impl Units {
         }
     }
 
-    /// The reload of this unit replaces its server with a process that has yet to listen.
-    fn a_server_may_be_replaced(&self) {
+    /// The unit's reload kills its server and starts a `sleep` process, which plays a new server that does not listen yet. The monitor must
+    /// succeed while that process runs, and fail once it has ended.
+    fn replacing_the_server_by_a_reload_or_restart_is_no_failure(&self) {
         let server = listener(4702);
         self.install("renewed", &format!(
             "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sh -c '{server} & sleep 0.3'\n\
@@ -560,8 +562,8 @@ impl Units {
         self.expect("stop", "renewed", 0);
     }
 
-    fn a_unit_without_a_server_may_finish_its_work(&self) {
-        self.install_script("job", &init_script("sleep 4715"));
+    fn a_unit_stays_healthy_when_its_one_off_job_ends(&self) {
+        self.install_init_script("job", &init_script_that_starts("sleep 4715"));
         for (name, start) in [
             (
                 "background",
@@ -580,7 +582,7 @@ impl Units {
         }
     }
 
-    fn a_unit_that_groups_others_fails_with_them(&self) {
+    fn a_grouping_unit_fails_when_one_of_its_units_fails(&self) {
         let (part, server) = (
             "[Unit]\nPartOf=all.service\nBefore=all.service\n[Service]\n",
             listener(4703),
@@ -605,11 +607,11 @@ impl Units {
         self.expect("stop", "all", 0);
     }
 
-    /// The regular monitors are too rare to find these crashes.
-    fn the_cluster_restarts_a_lost_server_at_once(&self) {
-        self.install_script(
+    /// The monitor interval is set to an hour, so the killed servers are restarted in time only if the cluster notices their exit directly.
+    fn a_killed_server_is_restarted_before_the_next_monitor(&self) {
+        self.install_init_script(
             "old",
-            &init_script(&format!("{} & sleep 0.3; :", listener(4701))),
+            &init_script_that_starts(&format!("{} & sleep 0.3; :", listener(4701))),
         );
         self.install("all", "[Unit]\nWants=serves.service\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sleep 0.3\n");
         let both = unit("old", "20s") + &unit("all", "20s");
@@ -640,16 +642,17 @@ fn a_unit_is_judged_by_its_processes() {
     };
     hosts.form_cluster("units");
     let units = Units(hosts);
-    units.an_init_script_is_judged_by_its_server();
-    units.an_init_script_may_tell_that_its_server_has_died();
-    units.a_server_may_be_replaced();
-    units.a_unit_without_a_server_may_finish_its_work();
-    units.a_unit_that_groups_others_fails_with_them();
-    units.the_cluster_restarts_a_lost_server_at_once();
+    units.an_init_script_unit_fails_when_its_server_dies();
+    units.init_script_status_or_pid_file_reveals_a_dead_server();
+    units.replacing_the_server_by_a_reload_or_restart_is_no_failure();
+    units.a_unit_stays_healthy_when_its_one_off_job_ends();
+    units.a_grouping_unit_fails_when_one_of_its_units_fails();
+    units.a_killed_server_is_restarted_before_the_next_monitor();
 }
 
-/// A server that ignores SIGTERM. While `/run/work` exists, it writes to its disk, and it ends cleanly once that file is gone.
-const STUBBORN: &str = "#!/bin/sh
+/// The script of a server that ignores SIGTERM. It is idle until `/run/work` appears, and then keeps writing to a file. When `/run/work` is
+/// removed again, it creates `/run/has-ended` and exits.
+const SIGTERM_IGNORING_SERVER_SCRIPT: &str = "#!/bin/sh
 trap '' TERM
 rm -f /run/hangs
 until [ -e /run/work ]; do sleep 0.5; done
@@ -658,12 +661,12 @@ touch /run/has-ended
 ";
 
 impl Units {
-    fn home_of(&self, unit: &str) -> &'static str {
+    fn node_running_unit(&self, unit: &str) -> &'static str {
         let runs = |node: &&str| self.is_active(node, unit);
         NODES.into_iter().find(runs).unwrap()
     }
 
-    fn a_failed_start_quotes_the_journal(&self) {
+    fn the_status_quotes_the_journal_after_a_failed_start(&self) {
         self.install("typo", "[Service]\nExecStartPre=/bin/sh -c 'echo cannot log in with password=sesame; echo bye; sleep 0.3; exit 1'\nExecStart=/bin/true\n");
         self.0.configure(&unit("typo", "20s"));
         self.rest();
@@ -676,7 +679,7 @@ impl Units {
         }
     }
 
-    fn a_check_is_advised_and_a_slow_stop_is_named(&self) {
+    fn add_suggests_a_port_check_and_move_reports_a_slow_stop(&self) {
         let server = listener(4704);
         self.install(
             "port",
@@ -695,14 +698,14 @@ impl Units {
     }
 
     fn only_an_idle_server_is_killed_after_a_failed_check(&self) {
-        self.install_script("stubborn-server", STUBBORN);
+        self.install_init_script("stubborn-server", SIGTERM_IGNORING_SERVER_SCRIPT);
         self.install(
             "stubborn",
             "[Service]\nExecStart=/etc/init.d/stubborn-server\nTimeoutStopSec=1h\n",
         );
         self.0.on(NODES[0], "systole service add stubborn --agent systemd:stubborn --check 'test ! -e /run/hangs' --check-interval 200ms \
             --meta migration-threshold=9 --yes --hold 0 && systole service set stubborn-check kill_after=1s --yes --hold 0");
-        let home = self.home_of("stubborn");
+        let home = self.node_running_unit("stubborn");
         let exists = |file: &str| self.0.sh(home, &format!("test -e {file}")).code == Some(0);
         self.0.on(home, "touch /run/hangs");
         eventually("the idle server is replaced", || !exists("/run/hangs"));
@@ -710,7 +713,7 @@ impl Units {
 
         self.0.on(home, "touch /run/work /run/hangs");
         eventually("the stop has begun", || !self.is_active(home, "stubborn"));
-        // An idle server would be killed in this time.
+        // Wait longer than `kill_after`, so that the cluster would kill the server now if it mistook it for idle.
         sleep(Duration::from_secs(3));
         self.0.on(home, "rm /run/work");
         eventually("the working server ends by itself", || {
@@ -719,9 +722,10 @@ impl Units {
         self.rest();
     }
 
-    fn docker_outlasts_the_cluster(&self) {
+    fn docker_is_ordered_to_stop_after_the_cluster(&self) {
         self.install("docker", "[Service]\nExecStart=/bin/sleep infinity\n");
-        self.install_script("box", "#!/bin/sh\ncase $1 in start) touch /run/box ;; stop) rm -f /run/box ;; monitor) [ -e /run/box ] || exit 7 ;; esac\n");
+        let agent = "#!/bin/sh\ncase $1 in start) touch /run/box ;; stop) rm -f /run/box ;; monitor) [ -e /run/box ] || exit 7 ;; esac\n";
+        self.install_init_script("box", agent);
         self.everywhere("install -D /etc/init.d/box /usr/lib/ocf/resource.d/own/docker && systemctl start docker");
         self.0
             .configure(r#"<primitive id="box" class="ocf" provider="own" type="docker"/>"#);
@@ -744,9 +748,9 @@ fn the_cluster_knows_the_servers_in_its_units() {
     };
     hosts.form_cluster("units");
     let units = Units(hosts);
-    units.a_failed_start_quotes_the_journal();
-    units.docker_outlasts_the_cluster();
-    units.a_check_is_advised_and_a_slow_stop_is_named();
+    units.the_status_quotes_the_journal_after_a_failed_start();
+    units.docker_is_ordered_to_stop_after_the_cluster();
+    units.add_suggests_a_port_check_and_move_reports_a_slow_stop();
     units.only_an_idle_server_is_killed_after_a_failed_check();
 }
 

@@ -1,37 +1,47 @@
-//! Finds what would start a unit at boot: its own links, those that a generator makes, its sockets, and the units that pull it in.
+//! Warns if systemd would start a unit at boot, outside the cluster's control. The cause can be that the unit is enabled, that a systemd
+//! generator links it to a target, that a socket activates it, or that another unit depends on it.
 
 use super::{instances, inventory::Remark, machine::Unit};
 
-/// The targets that every boot reaches.
+/// The standard systemd targets of a boot, separated by spaces. A unit that one of them depends on is assumed to start at every boot.
 const BOOT_TARGETS: &str =
     "multi-user.target graphical.target default.target basic.target sysinit.target sockets.target";
-/// The properties that name the units that pull one in.
-const PULLED_BY: [&str; 3] = ["WantedBy", "RequiredBy", "UpheldBy"];
-const PULLS: [&str; 2] = ["Wants", "Requires"];
-/// The cluster writes this drop-in before it starts a unit, so a unit with a condition on it starts only for the cluster.
-const CLUSTER_FILE: &str = "50-systole.conf";
-/// Longer chains are unusual, and units may pull each other in.
-const LONGEST_CHAIN: usize = 3;
+/// The systemd properties of a unit that list the other units whose start also starts this unit.
+const REVERSE_DEPENDENCY_PROPERTIES: [&str; 3] = ["WantedBy", "RequiredBy", "UpheldBy"];
+const DEPENDENCY_PROPERTIES: [&str; 2] = ["Wants", "Requires"];
+/// The file name of the systemd drop-in that the cluster writes before it starts a unit. A unit with `ConditionPathExists=` on this file can
+/// therefore be started only by the cluster.
+const CLUSTER_DROP_IN_NAME: &str = "50-systole.conf";
+/// How many levels of dependencies to follow from a unit towards a boot target. Deeper chains are rare, and the limit ends cycles.
+const MAX_DEPENDENCY_DEPTH: usize = 3;
 
-/// Asks systemd about a unit.
+/// A function that returns systemd's properties of the unit with the given name, or `None` if there is no such unit.
 type Ask<'a> = &'a dyn Fn(&str) -> Option<Unit>;
 
-/// Whose unit it is.
+/// Who is meant to control the systemd unit that is being checked.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Owner {
-    /// It is a resource. [`diagnosis::triggers`] judges its sockets.
+    /// The unit is a cluster resource. Sockets that could activate it are reported by [`diagnosis::triggers`], not by this module.
     Cluster,
-    /// A package has it for the server that an agent starts.
+    /// The unit is not a resource. It came with a distribution package, and starts the same server that a resource's OCF agent starts.
     Package,
 }
 
-/// Names whatever would start this unit, or the units that it groups.
-pub(super) fn starters(name: &str, unit: &Unit, owner: Owner, ask: Ask<'_>) -> Vec<Remark> {
-    let mut found = Vec::from_iter(starter(name, unit, "", owner, ask));
-    // Other instances of a package's server may well be meant to start.
+/// Returns a warning, with a remedy, for each way in which systemd would start this unit by itself. For a unit that is a resource, the units
+/// that start and stop together with it are checked too.
+pub(super) fn autostart_warnings(
+    name: &str,
+    unit: &Unit,
+    owner: Owner,
+    ask: Ask<'_>,
+) -> Vec<Remark> {
+    let mut found = Vec::from_iter(warning_if_started_at_boot(name, unit, "", owner, ask));
+    // The units that a packaged unit groups are not checked, because they may be unrelated instances of the server that should start at
+    // boot.
     let own_parts = parts(unit).filter(|_| owner == Owner::Cluster);
     for part in own_parts {
-        let started = ask(&part).and_then(|it| starter(&part, &it, unit.id(), owner, ask));
+        let started =
+            ask(&part).and_then(|it| warning_if_started_at_boot(&part, &it, unit.id(), owner, ask));
         found.extend(started);
     }
     let triggers = unit.names("TriggeredBy").into_iter();
@@ -47,8 +57,15 @@ pub(super) fn starters(name: &str, unit: &Unit, owner: Owner, ask: Ask<'_>) -> V
     found
 }
 
-/// `group` is the unit that is meant to pull this one in.
-fn starter(name: &str, unit: &Unit, group: &str, owner: Owner, ask: Ask<'_>) -> Option<Remark> {
+/// Returns a warning if systemd starts the unit at every boot. `group` is the resource's unit that is supposed to start this one, or empty
+/// if there is none. A dependency from `group` causes no warning.
+fn warning_if_started_at_boot(
+    name: &str,
+    unit: &Unit,
+    group: &str,
+    owner: Owner,
+    ask: Ask<'_>,
+) -> Option<Remark> {
     let remark = |how: String, next| Remark {
         fails: false,
         what: format!(
@@ -60,11 +77,11 @@ fn starter(name: &str, unit: &Unit, group: &str, owner: Owner, ask: Ask<'_>) -> 
     if unit.is_enabled() {
         return Some(remark(String::new(), disable(name)));
     }
-    if unit.has_condition_on(CLUSTER_FILE) {
+    if unit.has_path_exists_condition(CLUSTER_DROP_IN_NAME) {
         return None;
     }
-    let mut pullers = pullers(unit).filter(|it| it != group);
-    let puller = pullers.find(|it| is_booted(it, LONGEST_CHAIN, ask))?;
+    let mut pullers = units_pulling_in(unit).filter(|it| it != group);
+    let puller = pullers.find(|it| is_pulled_in_at_boot(it, MAX_DEPENDENCY_DEPTH, ask))?;
     if is_boot_target(&puller) && unit.is_init_script() {
         return Some(remark(String::new(), disable(name)));
     }
@@ -73,10 +90,10 @@ fn starter(name: &str, unit: &Unit, group: &str, owner: Owner, ask: Ask<'_>) -> 
         _ if ask(&puller).is_some_and(has_no_other_part) => disable(&puller),
         Owner::Cluster => format!(
             "let only the cluster start it: run 'systemctl edit {name}', and add under [Unit]: \
-             ConditionPathExists=/run/systemd/system/{}.d/{CLUSTER_FILE}",
+             ConditionPathExists=/run/systemd/system/{}.d/{CLUSTER_DROP_IN_NAME}",
             if group.is_empty() { unit.id() } else { group }
         ),
-        Owner::Package => match instances::start_file(name) {
+        Owner::Package => match instances::postgresql_start_conf_path(name) {
             Some(file) => format!("echo manual >{file}; systemctl daemon-reload"),
             None => format!("take {name} out of the dependencies of {puller}"),
         },
@@ -88,18 +105,22 @@ fn is_boot_target(name: &str) -> bool {
     BOOT_TARGETS.split(' ').any(|it| it == name)
 }
 
-fn is_booted(name: &str, steps_left: usize, ask: Ask<'_>) -> bool {
-    let is_pulled_in = |unit: Unit| pullers(&unit).any(|it| is_booted(&it, steps_left - 1, ask));
+fn is_pulled_in_at_boot(name: &str, steps_left: usize, ask: Ask<'_>) -> bool {
+    let is_pulled_in = |unit: Unit| {
+        units_pulling_in(&unit).any(|it| is_pulled_in_at_boot(&it, steps_left - 1, ask))
+    };
     is_boot_target(name) || steps_left > 0 && ask(name).is_some_and(is_pulled_in)
 }
 
-fn pullers(unit: &Unit) -> impl Iterator<Item = String> {
-    PULLED_BY.into_iter().flat_map(|it| unit.names(it))
+fn units_pulling_in(unit: &Unit) -> impl Iterator<Item = String> {
+    REVERSE_DEPENDENCY_PROPERTIES
+        .into_iter()
+        .flat_map(|it| unit.names(it))
 }
 
-/// The units that this one both starts and stops.
+/// Returns the services that `unit` groups: it starts them through `Wants=` or `Requires=`, and they stop with it through `PartOf=`.
 fn parts(unit: &Unit) -> impl Iterator<Item = String> + use<> {
-    let pulled = PULLS.map(|it| unit.names(it)).concat();
+    let pulled = DEPENDENCY_PROPERTIES.map(|it| unit.names(it)).concat();
     let bound = unit.names("ConsistsOf").into_iter();
     bound.filter(move |it| pulled.contains(it) && it.ends_with(".service"))
 }
@@ -108,14 +129,14 @@ fn parts(unit: &Unit) -> impl Iterator<Item = String> + use<> {
 mod tests {
     use super::*;
 
-    /// The remedies for the first of these units. Each is its name, and then its properties between semicolons.
+    /// Returns the advice of all warnings about the first of `units`, concatenated. Each unit is written as `NAME;Property=value;...`.
     fn remedies(owner: Owner, units: &[&str]) -> String {
         let ask = |name: &str| {
             let text = units.iter().find(|it| it.split(';').next() == Some(name))?;
             Some(Unit::described(&format!("Id={}", text.replace(';', "\n"))))
         };
         let name = units[0].split(';').next().unwrap();
-        let found = starters(name, &ask(name).unwrap(), owner, &ask);
+        let found = autostart_warnings(name, &ask(name).unwrap(), owner, &ask);
         found.into_iter().map(|it| it.next).collect()
     }
 

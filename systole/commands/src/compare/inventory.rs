@@ -52,7 +52,7 @@ pub(super) struct Inventory {
     /// That service has data on this node's disk, and no server that is in use.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_redis_data: bool,
-    /// The check that fits a running server, if that was the question.
+    /// The value of `--check` that this node suggests for a running server. It is set only in the reply to [`super::listening::ask`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) fitting_check: Option<String>,
 }
@@ -324,8 +324,8 @@ impl Need {
         device.is_some_and(|device| device.starts_with(config::DRBD_DEVICES))
     }
 
-    fn has_folder(&self) -> bool {
-        self.agent.starts_with("ocf:") && rivals::WITH_FOLDER.contains(&self.kind())
+    fn agent_has_config_dir(&self) -> bool {
+        self.agent.starts_with("ocf:") && rivals::AGENTS_WITH_CONFIG_DIR.contains(&self.kind())
     }
 
     fn action(&self) -> Action {
@@ -454,18 +454,19 @@ impl Taker {
             }
         }
         for (name, unit) in self.rivals(need) {
-            self.not_at_boot(&name, &unit, Owner::Package);
+            self.warn_if_started_at_boot(&name, &unit, Owner::Package);
         }
         if need.is_redis() && need.is_promotable {
-            self.no_sentinel(need);
+            self.warn_of_enabled_sentinels(need);
         }
     }
 
-    /// A Sentinel that was only stopped comes back at the next boot. It may be meant for another Redis, so this is a warning.
-    fn no_sentinel(&mut self, need: &Need) {
-        for name in rivals::sentinels(Path::new(rivals::LINKS)) {
+    /// Warns of each enabled Redis Sentinel unit, because even a stopped one starts again at the next boot and would interfere with the
+    /// cluster's failovers. This is only a warning, because the Sentinel may be meant for another Redis.
+    fn warn_of_enabled_sentinels(&mut self, need: &Need) {
+        for name in rivals::enabled_sentinel_units(Path::new(rivals::LINKS)) {
             let unit = self.ask_systemd(&name);
-            if unit.is_some_and(|it| instances::is_other_sentinel(&need.parameters, &it)) {
+            if unit.is_some_and(|it| instances::is_unrelated_sentinel(&need.parameters, &it)) {
                 continue;
             }
             self.remarks.insert(durability::warning(
@@ -492,7 +493,7 @@ impl Taker {
         let Some(unit) = unit else {
             return;
         };
-        self.not_at_boot(name, &unit, Owner::Cluster);
+        self.warn_if_started_at_boot(name, &unit, Owner::Cluster);
         self.in_package(need, &unit.file());
         if let Some(program) = unit.program() {
             self.path(need, Kind::Program, program, true);
@@ -526,7 +527,7 @@ impl Taker {
     fn configuration(&mut self, need: &Need, file: &Path, required: bool) {
         let is_own = |folder: &&Path| folder.starts_with("/etc") && *folder != Path::new("/etc");
         let folder = file.parent().filter(is_own);
-        match folder.filter(|_| required && need.has_folder()) {
+        match folder.filter(|_| required && need.agent_has_config_dir()) {
             Some(folder) => {
                 let name = file.display().to_string();
                 self.note(&need.id, Kind::File, &name, || machine::presence(file))
@@ -612,7 +613,8 @@ impl Taker {
         Unit::of(&self.runner.config().systemctl, unit)
     }
 
-    /// The packaged units that would start the same server as a resource, or take its port or its data.
+    /// Returns the systemd units from distribution packages that conflict with an OCF resource, because they would start the same server or
+    /// use its port or its data.
     fn rivals(&mut self, need: &Need) -> Vec<(String, Unit)> {
         if !need.agent.starts_with("ocf:") {
             return Vec::new();
@@ -621,7 +623,7 @@ impl Taker {
         names.extend(rivals::instances(need.kind()));
         let mut units = self.units(names);
         match need.kind() {
-            "redis" => units.retain(|(_, it)| !instances::is_other_redis(&need.parameters, it)),
+            "redis" => units.retain(|(_, it)| !instances::is_unrelated_redis(&need.parameters, it)),
             "pgsql" | "postgresql" => {
                 let mut paths = self.defaults(need);
                 paths.extend(need.paths.clone());
@@ -629,7 +631,9 @@ impl Taker {
                     need.look(|| machine::postgresql_setting(pg_ctl, data, config, name).ok())
                 };
                 let port = need.parameter("pgport");
-                units.retain(|(_, it)| !instances::is_other_postgresql(&paths, port, it, &setting));
+                units.retain(|(_, it)| {
+                    !instances::is_unrelated_postgresql(&paths, port, it, &setting)
+                });
             }
             _ => {}
         }
@@ -645,8 +649,8 @@ impl Taker {
             .collect()
     }
 
-    fn not_at_boot(&mut self, name: &str, unit: &Unit, owner: Owner) {
-        let found = boot::starters(name, unit, owner, &|it| self.ask_systemd(it));
+    fn warn_if_started_at_boot(&mut self, name: &str, unit: &Unit, owner: Owner) {
+        let found = boot::autostart_warnings(name, unit, owner, &|it| self.ask_systemd(it));
         self.remarks.extend(found);
     }
 

@@ -1,4 +1,4 @@
-//! Asks the node of a running server which check fits it.
+//! Suggests a health check (`--check`) for a running server, by asking the server's node to look at the ports on which the server listens.
 
 use super::machine::{self, Unit};
 use crate::{configuration as config, tasks};
@@ -8,13 +8,14 @@ use ocf_agents::check::suggest_check_for_server;
 use proto::tasks::{Inventory, task::Kind};
 use std::fs;
 
-/// The attributes of an otherwise empty `<configuration>` that make an inventory this question. A node of an earlier release ignores
-/// them, and answers with an empty inventory.
+/// The request for a suggested health check is sent as an inventory task, whose otherwise empty `<configuration>` has these three
+/// attributes. A node that runs an earlier release ignores them, and answers with an empty inventory.
 const AGENT: &str = "listening-agent";
 const RESOURCE: &str = "listening-resource";
 const ADDRESS: &str = "listening-address";
 
-/// Returns the value of `--check` for a resource of this agent at this address. It is only advice, so a failure counts as no answer.
+/// Asks `node` to suggest a value of `--check` for the running resource, which clients reach at `address`. The suggestion is only advice, so
+/// any error just returns `None`.
 pub(crate) fn ask(
     source: &mut Source,
     node: &str,
@@ -33,23 +34,27 @@ pub(crate) fn ask(
     answer.fitting_check
 }
 
-/// Answers that question on this node, if `question` is one.
+/// Returns a suggested value of `--check` for the resource that `question` names, from the ports on which its server listens on this node.
+/// Returns `None` if `question` is an ordinary inventory request, or if no check fits.
 pub(super) fn answer(question: &Element) -> Option<String> {
     let (resource, agent) = (question.attr(RESOURCE)?, question.attr(AGENT)?);
     let ip = question.attr(ADDRESS).and_then(|it| it.parse().ok());
     match config::agent_parts(agent) {
-        ("ocf", _, kind) => suggest_check_for_server(|pid| is_started_by(pid, resource, kind), ip),
+        ("ocf", _, kind) => {
+            suggest_check_for_server(|pid| process_belongs_to_resource(pid, resource, kind), ip)
+        }
         (_, _, name) => {
             let unit = Unit::of(&agents::runner().config().systemctl, name)?;
             let units = ["Id", "ConsistsOf"].map(|it| unit.names(it)).concat();
-            let is_member = |pid| machine::unit_of(pid).is_some_and(|it| units.contains(&it));
-            suggest_check_for_server(is_member, ip)
+            let is_in_unit = |pid| machine::unit_of(pid).is_some_and(|it| units.contains(&it));
+            suggest_check_for_server(is_in_unit, ip)
         }
     }
 }
 
-/// A server inherits the environment of its agent. One that overwrites that with its title is known by the agent's name.
-fn is_started_by(pid: i32, resource: &str, kind: &str) -> bool {
+/// Whether the process `pid` was started by the OCF agent of `resource`. A server normally inherits `OCF_RESOURCE_INSTANCE` from its agent.
+/// Some servers overwrite their environment to set their process title, so a process named like the agent's type, `kind`, counts too.
+fn process_belongs_to_resource(pid: i32, resource: &str, kind: &str) -> bool {
     let read = |name| fs::read(format!("/proc/{pid}/{name}")).unwrap_or_default();
     let variable = format!("OCF_RESOURCE_INSTANCE={resource}");
     read("comm").trim_ascii_end() == kind.as_bytes()

@@ -244,13 +244,14 @@ impl Unit {
         Self(properties.to_owned())
     }
 
-    /// Its full name, even if it was asked for by an alias.
+    /// Returns the unit's full, canonical name, even if the unit was looked up by an alias.
     pub(super) fn id(&self) -> &str {
         self.property("Id")
     }
 
-    /// Whether one of its drop-ins lets it start only if a file of this name exists. `systemctl show` cannot print conditions.
-    pub(super) fn has_condition_on(&self, file: &str) -> bool {
+    /// Whether a drop-in of the unit has a `ConditionPathExists=` whose path ends with `file`. The drop-ins are read from disk, because
+    /// `systemctl show` cannot print conditions.
+    pub(super) fn has_path_exists_condition(&self, file: &str) -> bool {
         let is_it = |line: &str| {
             line.starts_with("ConditionPathExists=/") && line.trim_end().ends_with(file)
         };
@@ -262,7 +263,8 @@ impl Unit {
         self.property("SourcePath").contains("/init.d/")
     }
 
-    /// The units that a property names. systemctl quotes a name that has a backslash, and doubles that.
+    /// Returns the unit names in a list property such as `Wants`. systemctl puts a name that contains a backslash in quotation marks and
+    /// doubles the backslash; both are undone here.
     pub(super) fn names(&self, property: &str) -> Vec<String> {
         let names = self.property(property).split_whitespace();
         Vec::from_iter(names.map(|name| name.trim_matches('"').replace(r"\\", r"\")))
@@ -286,14 +288,14 @@ impl Unit {
         path.is_absolute().then_some(path)
     }
 
-    /// The words of its command line after the program.
+    /// Returns the arguments in the unit's `ExecStart=` command, without the program itself.
     pub(super) fn arguments(&self) -> Vec<&str> {
         let words = self.property("ExecStart").split_whitespace();
         let words = words.skip_while(|it| !it.starts_with("argv[]=")).skip(1);
         words.take_while(|it| *it != ";").collect()
     }
 
-    /// The value that its `Environment=` gives a variable.
+    /// Returns the value that the unit's `Environment=` setting gives the environment variable `name`.
     pub(super) fn variable(&self, name: &str) -> Option<&str> {
         let mut pairs = self.property("Environment").split_whitespace();
         pairs.find_map(|it| it.strip_prefix(name)?.strip_prefix('='))

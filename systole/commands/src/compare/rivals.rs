@@ -4,17 +4,18 @@ use super::instances;
 use ocf_runner::KnownProgram;
 use std::{fs, path::Path};
 
-/// The folder in which `systemctl enable` makes its links.
+/// The directory in which `systemctl enable` creates its symbolic links.
 pub(super) const LINKS: &str = "/etc/systemd/system";
-/// The parameters by which agents name the configuration of their server.
+/// The names of the OCF agent parameters that hold the path of the server's configuration file or directory.
 const CONFIGURATION: [&str; 2] = ["config", "config_dir"];
-/// The agents whose server's configuration is a whole folder that is the same on all nodes.
-pub(super) const WITH_FOLDER: [&str; 5] = ["apache", "nginx", "pgsql", "postgresql", "redis"];
+/// The OCF agents whose server is configured by a whole directory, not a single file. That directory should be the same on all nodes.
+pub(super) const AGENTS_WITH_CONFIG_DIR: [&str; 5] =
+    ["apache", "nginx", "pgsql", "postgresql", "redis"];
 
 /// `kind` is the type of the agent. A node has only some of the units, and one may be an alias of an earlier one.
 pub(super) fn of<'p>(kind: &str, parameter: impl Fn(&str) -> Option<&'p str>) -> Vec<String> {
     let configuration = CONFIGURATION.into_iter().find_map(&parameter);
-    let usual = KnownProgram::named(kind).packaged_units(configuration);
+    let usual = KnownProgram::named(kind).packaged_units_for_same_server(configuration);
     let usual = usual.into_iter().map(str::to_owned);
     match kind {
         "pgsql" | "postgresql" => {
@@ -47,17 +48,18 @@ pub(super) fn of<'p>(kind: &str, parameter: impl Fn(&str) -> Option<&'p str>) ->
     }
 }
 
-/// The units of Sentinel that a target wants. Their names vary: `redis-sentinel`, `valkey-sentinel`, `redis6-sentinel`, an instance such
-/// as `redis-sentinel@shop`, or just `sentinel`. `folder` is the one in which `systemctl enable` makes its links.
-pub(super) fn sentinels(folder: &Path) -> Vec<String> {
-    enabled(folder, is_sentinel)
+/// Returns the names of the enabled Redis Sentinel units. The names vary: `redis-sentinel`, `valkey-sentinel`, `redis6-sentinel`, an
+/// instance such as `redis-sentinel@shop`, or just `sentinel`. `folder` is the directory in which `systemctl enable` creates its links.
+pub(super) fn enabled_sentinel_units(folder: &Path) -> Vec<String> {
+    enabled(folder, is_redis_sentinel_unit)
 }
 
-/// The instances that this node has of the packaged server of an agent, whatever they serve.
+/// Returns the systemd units of the PostgreSQL or Redis instances that are set up on this node, depending on the agent type `kind`. The list
+/// includes instances that have nothing to do with the cluster. It is empty for other agents.
 pub(super) fn instances(kind: &str) -> Vec<String> {
     match kind {
         "pgsql" | "postgresql" => {
-            let mut found = instances::debian_clusters();
+            let mut found = instances::debian_postgresql_units();
             found.extend(enabled(Path::new(LINKS), |it| {
                 let version = it.strip_prefix("postgresql-");
                 version.is_some_and(|it| it.parse::<u8>().is_ok())
@@ -87,8 +89,8 @@ fn enabled(folder: &Path, is_meant: fn(&str) -> bool) -> Vec<String> {
     found
 }
 
-/// Other products have that word in their names too.
-fn is_sentinel(unit: &str) -> bool {
+/// Whether the unit's name is that of a Redis or Valkey Sentinel. The word "sentinel" is not enough, because unrelated products use it too.
+fn is_redis_sentinel_unit(unit: &str) -> bool {
     let is_of_redis = ["redis", "valkey"].iter().any(|it| unit.contains(it));
     let mut words = unit.split(['-', '_', '@']);
     is_of_redis && unit.contains("sentinel")
@@ -120,7 +122,7 @@ mod tests {
             fs::write(wants.join(format!("{unit}.service")), "").unwrap();
         }
         fs::write(folder.path().join("valkey-sentinel@disabled.service"), "").unwrap();
-        assert_eq!(sentinels(folder.path()), enabled);
+        assert_eq!(enabled_sentinel_units(folder.path()), enabled);
     }
 
     #[test]

@@ -322,7 +322,8 @@ fn create(
         let text = format!("the check would be called '{id}', but something else has that name");
         return Err(Failure::new(client::exit::EXISTS, text));
     }
-    let program = KnownProgram::named(server.attr("type").unwrap_or_default()).stateless_process();
+    let program = KnownProgram::named(server.attr("type").unwrap_or_default())
+        .stateless_server_process_name();
     let is_unit = matches!(server.attr("class"), Some("systemd" | "service"));
     let parameters = [
         (agent::IP, addresses(main).next().map(|(_, ip)| ip)),

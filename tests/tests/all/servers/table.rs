@@ -1,22 +1,23 @@
-//! Eight of Debian's servers, each of another kind, with a client that its users have.
+//! The eight servers from Debian's packages that the failover test uses, each with an ordinary client program. Each server starts, stops or
+//! answers in a different way.
 
 pub(super) struct Server {
-    /// The name of the service, and of the unit that a user would type.
+    /// The name of the server's systemd unit, as a user would type it. The cluster service gets the same name.
     pub(super) unit: &'static str,
     pub(super) address: &'static str,
-    /// The packages of the server and of the client.
+    /// The Debian packages to install for the server and its client, separated by spaces.
     pub(super) packages: &'static str,
-    /// What has to change in the package's configuration so that another host is answered.
+    /// Shell commands that change the package's default configuration so that the server answers clients on other hosts.
     pub(super) set_up: &'static str,
-    /// The value of `--check`.
+    /// The health check for the server, as the value of `systole service add --check`.
     pub(super) check: &'static str,
     pub(super) port: u16,
-    /// A command that succeeds if the server at `$to` has answered it.
+    /// A shell command that sends a request to the IP address in `$to`, and succeeds if the server answers.
     pub(super) client: &'static str,
 }
 
 pub(super) const SERVERS: [Server; 8] = [
-    // It forks, and has workers.
+    // Apache forks into the background, and has worker processes.
     Server {
         unit: "apache2",
         address: "192.0.2.150",
@@ -26,7 +27,7 @@ pub(super) const SERVERS: [Server; 8] = [
         port: 80,
         client: "curl --fail --max-time 1 http://$to/",
     },
-    // Its unit only groups others.
+    // Postfix's unit only groups the units of the Postfix instances, which run the server's processes.
     Server {
         unit: "postfix",
         address: "192.0.2.151",
@@ -36,7 +37,7 @@ pub(super) const SERVERS: [Server; 8] = [
         port: 25,
         client: "curl --max-time 1 --request NOOP smtp://$to/",
     },
-    // Its unit is made from an init script, which takes a frozen server for stopped.
+    // The unit of slapd is generated from an init script, which reports a successful stop even if a frozen server is still there.
     Server {
         unit: "slapd",
         address: "192.0.2.152",
@@ -46,7 +47,7 @@ pub(super) const SERVERS: [Server; 8] = [
         port: 389,
         client: "timeout 1 ldapwhoami -x -H ldap://$to",
     },
-    // It tells systemd when it is ready.
+    // Mosquitto notifies systemd when it is ready (`Type=notify`).
     Server {
         unit: "mosquitto",
         address: "192.0.2.153",
@@ -56,7 +57,7 @@ pub(super) const SERVERS: [Server; 8] = [
         port: 1883,
         client: "timeout 1 mosquitto_pub --host $to --qos 1 --topic test --null-message",
     },
-    // Its stop asks the server, and waits for the answer.
+    // BIND's stop command, `rndc stop`, waits for the server's answer, so it blocks if the server is frozen.
     Server {
         unit: "named",
         address: "192.0.2.154",
@@ -67,7 +68,7 @@ pub(super) const SERVERS: [Server; 8] = [
         port: 53,
         client: "dig +time=1 +tries=1 +short @$to served.example | grep -x 192.0.2.7",
     },
-    // It leaves the source of its answers to the kernel, and dig drops an answer from another address.
+    // Unbound lets the kernel choose the source address of its UDP replies. dig drops a reply unless it comes from the service's IP address.
     Server {
         unit: "unbound",
         address: "192.0.2.155",
@@ -77,7 +78,7 @@ pub(super) const SERVERS: [Server; 8] = [
         port: 53,
         client: "dig +time=1 +tries=1 +short @$to localhost | grep -x 127.0.0.1",
     },
-    // It speaks only UDP, answers from another port, and has an init script.
+    // The TFTP server uses only UDP, replies from another port than it listens on, and is started by an init script.
     Server {
         unit: "tftpd-hpa",
         address: "192.0.2.156",
@@ -87,7 +88,7 @@ pub(super) const SERVERS: [Server; 8] = [
         port: 69,
         client: "timeout 1 curl tftp://$to/file | grep -x served",
     },
-    // It stays in the foreground, and says nothing until it is asked.
+    // Memcached stays in the foreground, and sends no greeting when a client connects.
     Server {
         unit: "memcached",
         address: "192.0.2.157",

@@ -1,15 +1,18 @@
-//! Tests init scripts whose units have more processes than one server: sessions, jobs and further daemons.
+//! Tests the monitoring of init scripts whose units contain more than one server process: processes that each serve one client ("sessions"),
+//! background jobs, and further daemons.
 
 use super::{Units, unit};
 use std::{thread::sleep, time::Duration};
 use tests::{Wait, assert_has, cluster::NODES, executable, hosts::Hosts};
 
-/// After this time, a process counts as a daemon, and a monitor has recorded it.
-const RECORDED: Duration = Duration::from_secs(7);
-/// Longer than the graces for a daemon that is missing and for a server that replaces itself.
-const GRACES: Duration = Duration::from_secs(12);
+/// How long a test waits until a new server process is old enough to count as a daemon, and a monitor has saved it as one.
+const TIME_UNTIL_DAEMON_IS_RECORDED: Duration = Duration::from_secs(7);
+/// Longer than both grace periods of the monitor: 5 s for a missing daemon to come back, and 10 s for a replacement server to listen. After
+/// this time, the monitor would have reported any failure.
+const LONGER_THAN_GRACE_PERIODS: Duration = Duration::from_secs(12);
 
-/// An init script with a server for each line of `/run/lab/NAME`. Its stop and its reload end them all.
+/// An init script that starts one `server.pl` for each line of `/run/lab/NAME`, with that line as its arguments. NAME is the script's own
+/// name. Its stop kills all those servers, and its reload kills them and starts them again.
 const SCRIPT: &str = r#"#!/bin/sh
 usage="Usage: $0 {start|stop|reload}"
 name=${0##*/}
@@ -20,14 +23,15 @@ done </sys/fs/cgroup$(sed -n 's/^0:://p' /proc/$$/cgroup)/cgroup.procs
 exit 0
 "#;
 
-/// Starts a cluster with one resource for each name, whose init script starts these servers.
+/// Boots a cluster with one init script resource for each pair in `services`. A pair holds the resource's name, and one line of `server.pl`
+/// arguments for each server that the script starts.
 fn boot(test: &str, services: &[(&str, &str)]) -> Option<Units> {
     let units = Units(Hosts::boot(test, &executable(test)?, &[])?);
     units.0.lab.share("server.pl", include_str!("server.pl"));
     units.0.form_cluster("daemons");
     for (name, servers) in services {
         units.0.lab.share(name, servers);
-        units.install_script(name, SCRIPT);
+        units.install_init_script(name, SCRIPT);
     }
     let resources = services.iter().map(|(name, _)| unit(name, "20s"));
     units.0.configure(&String::from_iter(resources));
@@ -36,7 +40,7 @@ fn boot(test: &str, services: &[(&str, &str)]) -> Option<Units> {
 }
 
 impl Units {
-    /// Returns the node and the id of the process with this title, once there is one.
+    /// Waits until a process whose whole command line is `title` runs on some node, and returns that node and the PID.
     fn find(&self, title: &str) -> (&'static str, String) {
         Wait::USUAL.find(title, || {
             let look = |node| (node, self.0.sh(node, &format!("pgrep -nfx '{title}'")).text);
@@ -50,7 +54,8 @@ impl Units {
         self.0.on(node, &format!("kill -{signal} {id}"));
     }
 
-    /// Connects a client that stays, and waits until the server has done as it wishes.
+    /// Opens an idle connection to the test server on `port`, and sends `wish`, a word that tells `server.pl` how the process that it
+    /// forks for this client should behave. Waits until that process runs.
     fn connect(&self, port: u16, wish: &str) {
         self.ask(self.find(&format!("server {port}")).0, port, wish);
         self.find(&format!("{wish} {port}"));
@@ -66,7 +71,7 @@ impl Units {
         self.0.on(NODES[0], "crm_mon -1rf")
     }
 
-    /// Waits until the resource has failed and its server is back, and returns the status.
+    /// Waits until the resource `name` has a fail count and its server runs on `port` again. Returns the cluster's status output.
     fn recovers(&self, name: &str, port: u16) -> String {
         let has_failed = || self.failures().contains(&format!("{name}: migration"));
         Wait::USUAL.until_or_show(&format!("{name} fails"), has_failed, || self.failures());
@@ -86,7 +91,7 @@ fn sessions_and_orphans_do_not_hide_a_dead_server() {
     let Some(units) = boot("a dead server with sessions", &services) else {
         return;
     };
-    // The monitors record the ports in this time.
+    // Give the monitors time to save the ports on which the servers listen.
     sleep(Duration::from_secs(2));
     units.connect(4720, "passive");
     units.connect(4725, "keep");
@@ -95,7 +100,8 @@ fn sessions_and_orphans_do_not_hide_a_dead_server() {
     for port in [4720, 4725, 4730] {
         units.send("KILL", &format!("server {port}"));
     }
-    // This session keeps the port open, so a new client waits in its queue.
+    // The process forked for the "keep" client still holds the dead server's listening socket, so this new client waits unaccepted in the
+    // socket's queue. That shows the monitor that the process is not a replacement server.
     units.ask(units.find("keep 4725").0, 4725, "nothing");
     units.recovers("keeps", 4725);
     units.recovers("sessions", 4720);
@@ -106,11 +112,11 @@ fn sessions_and_orphans_do_not_hide_a_dead_server() {
 #[test]
 #[ignore = "needs a lab"]
 fn one_of_two_daemons_is_missed() {
-    // The second daemon listens only when the first has been recorded.
+    // The daemon on port 4741 begins to listen 2 s late, when a monitor has already saved the daemon on port 4740 as the unit's server.
     let Some(units) = boot("two daemons", &[("both", "4740\n4741 2\n")]) else {
         return;
     };
-    sleep(RECORDED);
+    sleep(TIME_UNTIL_DAEMON_IS_RECORDED);
     units.connect(4741, "passive");
     let first = units.find("server 4740");
     units.send("KILL", "server 4741");
@@ -134,10 +140,11 @@ fn healthy_daemons_may_change_their_ports_and_processes() {
     };
     units.send("USR1", "server 4750");
     units.connect(4750, "passive");
-    sleep(RECORDED);
+    sleep(TIME_UNTIL_DAEMON_IS_RECORDED);
     units.connect(4751, "job");
     units.send("HUP", "server 4760");
-    // Like a session, the new process has an inherited port and one client.
+    // SIGUSR2 makes the server hand over to a new process. That process has an inherited listening socket and exactly one client, so it
+    // looks like a leftover process for one client. The monitor must still accept it as the server.
     let (node, id) = units.find("server 4790");
     let hand_over =
         format!("kill -USR2 {id}; sleep 0.5; exec 3<>/dev/tcp/127.0.0.1/4790; exec sleep 600");
@@ -150,13 +157,13 @@ fn healthy_daemons_may_change_their_ports_and_processes() {
     ] {
         units.0.lab.share(name, servers);
         let command = format!("systemctl {change} {name}");
-        units.0.on(units.home_of(name), &command);
+        units.0.on(units.node_running_unit(name), &command);
     }
-    sleep(RECORDED);
+    sleep(TIME_UNTIL_DAEMON_IS_RECORDED);
     units.send("USR1", "server 4750");
     units.send("KILL", "passive 4750");
     units.send("KILL", "job 4751");
-    sleep(GRACES);
+    sleep(LONGER_THAN_GRACE_PERIODS);
     for port in [4750, 4751, 4761, 4765, 4772, 4782] {
         units.find(&format!("server {port}"));
     }
@@ -164,7 +171,7 @@ fn healthy_daemons_may_change_their_ports_and_processes() {
     let shown = units.failures();
     assert!(!shown.contains("fail-count"), "{shown}");
 
-    // The process that has replaced a daemon is watched in its turn.
+    // The server on port 4761 has replaced the one on port 4760. The monitor must notice when this replacement dies too.
     units.send("KILL", "server 4761");
     units.recovers("renews", 4760);
 }
