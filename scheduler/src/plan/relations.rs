@@ -116,7 +116,7 @@ struct Members {
     steady_on: BTreeSet<Name>,
     /// The family is a clone whose instances do not wait for each other.
     is_plain_clone: bool,
-    /// For such a clone, the nodes on which the graph starts an instance.
+    /// The nodes on which the graph starts an instance. It is filled only if `is_plain_clone` is true.
     starts_on: BTreeSet<Name>,
     /// The nodes of the replicas that are being stopped, and that the decision has left out of the clone's plan.
     left_out_on: BTreeSet<Name>,

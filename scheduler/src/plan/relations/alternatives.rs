@@ -1,6 +1,7 @@
 //! Ordered sets with `require-all=false`. One resource of such a set that runs is enough for the resources that are ordered after the set.
 //!
-//! The graph has a pseudo-action for each set, which waits for every start in the set, as in Pacemaker.
+//! As in Pacemaker, the printed graph nevertheless makes those resources wait for every start in the set, through a pseudo-action. This
+//! module finds the edges that can be dropped when the graph is executed.
 
 use super::{Relations, finding::Index};
 use crate::{

@@ -143,7 +143,7 @@ impl Work {
         }
     }
 
-    /// Whether this work is a notification after a stop, and has not been ordered yet.
+    /// Whether this work is a post-stop notification that is planned, but has not been sent to its node yet.
     #[must_use]
     pub fn is_planned_notification_of_stop(&self) -> bool {
         self.stage == Stage::Planned && self.announced_change() == Some(Change::Stop)

@@ -83,7 +83,7 @@ pub(super) fn mark_stopping_replicas(facts: &Facts, cib: &mut Element) -> Vec<(S
         for (resource, _) in stops {
             let mark = Element::new(scheduler::STOPPING_REPLICA)
                 .with_attr("resource", resource)
-                .with_attr("node", node.to_string());
+                .with_attr("node", node);
             cib.child_or_insert("status").push(mark);
             replicas.push((resource.to_owned(), node.to_string()));
         }
