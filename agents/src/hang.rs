@@ -21,6 +21,9 @@ pub const TIMEOUT: &str = "hang_timeout";
 /// Its usual value in seconds: the time for which the cluster also tolerates a silent node.
 pub const USUAL_TIMEOUT_S: u64 = 6;
 
+/// The promotion score of a current copy whose server does not answer. Every current copy that answers has a higher one.
+const LAST_CHOICE: i32 = 5;
+
 /// What the kernel says about the work of a process's main thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Activity {
@@ -92,6 +95,17 @@ pub(crate) fn heir(call: &Call, is_primary: bool) -> Option<State> {
         time::now_s(),
     );
     Some(others.get(&outlook.node_of(&call.id)?)?.state)
+}
+
+/// Has the cluster prefer any other current copy to the unpromoted one on this node. A score is only lowered, so no copy becomes
+/// promotable by this. The next look that gets an answer sets the score anew.
+pub(crate) fn give_way(cluster: &mut Cluster) -> Result<(), String> {
+    let me = cluster.me.clone();
+    let score = cluster.scores().remove(&*me).and_then(cib::value::score);
+    match score > Some(LAST_CHOICE) {
+        true => cluster.set_score(&me, Some(&LAST_CHOICE.to_string())),
+        false => Ok(()),
+    }
 }
 
 /// The result of a monitor for a silent server that has no heir. The cluster shows it, and does nothing.

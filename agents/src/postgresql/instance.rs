@@ -35,6 +35,11 @@ const ADDRESS_LEAVES: Duration = Duration::from_millis(100);
 /// An address that is still there so long after a demotion is not going to leave.
 const ADDRESS_STAYS_MS: u64 = 10_000;
 
+/// How long an operation waits for a server that has already been found silent. Only its monitor waits longer.
+const SECOND_CHANCE: Duration = Duration::from_secs(1);
+/// In a promotion, a busy server has so many times the `hang_timeout` for each answer. That is about as long as in a monitor.
+const BUSY_IN_PROMOTION: u32 = 5;
+
 /// The instance on this node, for the time of one operation.
 pub(super) struct Instance<'c> {
     pub(super) call: &'c Call,
@@ -42,6 +47,8 @@ pub(super) struct Instance<'c> {
     pub(super) state: Locked,
     /// Clients are waiting for this operation to end, so it does not wait for a server that it starts.
     pub(super) is_hurried: bool,
+    /// This operation is a promotion, whose timeout allows for a long replay and is far too long for a single answer.
+    pub(super) is_promotion: bool,
     /// What this operation has found besides the state of the copy, for its report. The first problem is the gravest.
     pub(super) problems: Vec<Advice>,
     pub(super) notes: Vec<Advice>,
@@ -75,7 +82,7 @@ pub(super) fn stop(call: &Call) -> Result<(), Failure> {
     }
     match (Settings::of(call), settings::data(call)) {
         (Ok(settings), _) => {
-            let has_failed = state.as_ref().is_some_and(|state| state.has_crashed);
+            let has_failed = state.as_ref().is_some_and(|it| has_failed(call, it, false));
             let server = Server { settings };
             server.stop(clean_until(call, has_failed))?;
             leftovers::discard_partial_copy(&server.settings, in_seconds(2));
@@ -101,12 +108,24 @@ pub(super) fn stop(call: &Call) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Whether the server has crashed, or is silent while another copy can take its place. Its monitor may not have said so yet.
+fn has_failed(call: &Call, state: &State, is_primary: bool) -> bool {
+    state.has_crashed || state.is_silent && hang::heir(call, is_primary).is_some()
+}
+
 /// The time that a server has for a clean shutdown. One that has failed may be hanging, and the failover waits for it.
 fn clean_until(call: &Call, has_failed: bool) -> Instant {
     match has_failed {
         true => in_seconds(2),
         false => call.after_percent(60),
     }
+}
+
+/// Whether the cluster has announced the stop of the instance on this node.
+fn is_stopped_here(call: &Call) -> bool {
+    let stopping = call.meta("notify_stop_uname").unwrap_or_default();
+    let mut nodes = stopping.split_whitespace();
+    nodes.any(|node| Some(node) == call.meta("on_node"))
 }
 
 fn withdraw(cluster: &mut Cluster, call: &Call) -> Result<(), String> {
@@ -133,6 +152,7 @@ impl<'c> Instance<'c> {
             server: Server { settings },
             state: Locked::take(call)?,
             is_hurried: false,
+            is_promotion: false,
             problems: Vec::new(),
             notes: Vec::new(),
             stuck: None,
@@ -263,12 +283,10 @@ impl<'c> Instance<'c> {
 
     /// PostgreSQL can become a standby only by a restart. Writes end first, whatever the cluster answers.
     pub(super) fn demote(&mut self) -> Result<(), Failure> {
-        let stopping = self.call.meta("notify_stop_uname").unwrap_or_default();
-        let stays = !stopping
-            .split_whitespace()
-            .any(|node| Some(node) == self.call.meta("on_node"));
+        let stays = !is_stopped_here(self.call);
         if self.is_primary() || self.state.is_promoting {
-            let has_failed = self.state.has_crashed;
+            let has_failed = has_failed(self.call, &self.state, true);
+            self.state.has_crashed = has_failed;
             let last = (!stays && !has_failed).then(|| self.server.facts(in_seconds(2)));
             self.server.stop(clean_until(self.call, has_failed))?;
             (self.state.phase, self.state.is_promoting) = (Phase::Idle, false);
@@ -310,9 +328,12 @@ impl<'c> Instance<'c> {
         match (event.unwrap_or_default(), self.is_primary()) {
             (_, true) if self.state.has_crashed => {}
             (("pre", "demote"), true) => {
+                // Its monitor has been cancelled, and the demotion has to know whether the server hangs.
+                self.check_answer()?;
                 // What is written now need not be written while the service is down. It is only an attempt.
                 let _ = self.server.sql(&["checkpoint"], in_seconds(10));
             }
+            (("pre", "stop"), false) if is_stopped_here(call) => self.check_answer()?,
             // Before the stop, a change of the record would make the cluster plan the stop again, and notify again.
             (("post", "stop"), true) => {
                 let stopped = call.meta("notify_stop_uname").unwrap_or_default();
@@ -397,10 +418,7 @@ impl<'c> Instance<'c> {
 
     /// Fails if the server runs and does not answer at all.
     pub(super) fn look(&mut self) -> Result<Look, String> {
-        let facts = match self.facts_unless_hung() {
-            Err(Mishap::Late) => return Err("PostgreSQL does not answer".to_owned()),
-            answer => answer.map_err(String::from),
-        };
+        let facts = self.ask()?;
         let (mut copy, control) = self.directory().copy()?.unzip();
         let (control, mut replay) = (control.flatten(), None);
         if let (Some(copy), Ok(facts)) = (&mut copy, &facts) {
@@ -422,14 +440,43 @@ impl<'c> Instance<'c> {
         })
     }
 
+    /// Fails if the server runs and does not answer at all.
+    pub(super) fn check_answer(&mut self) -> Result<(), String> {
+        self.ask().map(drop)
+    }
+
+    /// Returns what the server answers, or why it refuses to. Fails if the server is silent, and tells later operations and the
+    /// cluster so.
+    pub(super) fn ask(&mut self) -> Result<Result<Facts, String>, String> {
+        let answer = self.facts_unless_hung();
+        self.state.is_silent = matches!(answer, Err(Mishap::Late));
+        if !self.state.is_silent {
+            return Ok(answer.map_err(String::from));
+        }
+        if !self.is_primary() {
+            // The new score makes the cluster decide anew, which may cancel this operation.
+            let told = self.state.save();
+            let told = told.and_then(|()| self.cluster().and_then(hang::give_way));
+            told.unwrap_or_else(|text| eprintln!("{text}"));
+        }
+        Err("PostgreSQL does not answer".to_owned())
+    }
+
     /// A server that is only busy has most of the operation's time. One whose postmaster does not even wake up for a new connection has
     /// the `hang_timeout`.
     fn facts_unless_hung(&self) -> Result<Facts, Mishap> {
-        let until = self.call.after_percent(85);
-        let Ok(Some(limit)) = self.call.time(hang::TIMEOUT) else {
+        let (began, mut until) = (Instant::now(), self.call.after_percent(85));
+        if self.state.is_silent && !self.call.is_recurring() {
+            return self.server.facts(until.min(began + SECOND_CHANCE));
+        }
+        let usual = Duration::from_secs(hang::USUAL_TIMEOUT_S);
+        let limit = self.call.time(hang::TIMEOUT).ok().flatten();
+        let Some(limit) = limit.or(self.is_promotion.then_some(usual)) else {
             return self.server.facts(until);
         };
-        let began = Instant::now();
+        if self.is_promotion {
+            until = until.min(began + BUSY_IN_PROMOTION * limit.max(usual));
+        }
         let within = |time| self.server.facts(until.min(began + time));
         let activity = || Activity::of(self.server.postmaster()?.pid);
         let is_late = |answer: &Result<_, _>| matches!(answer, Err(Mishap::Late));

@@ -19,7 +19,7 @@ use crate::{
     call::Failure,
     cluster::NEVER,
     hang::{self, Activity},
-    programs::{self, MOMENT, in_seconds},
+    programs::{MOMENT, in_seconds},
     record::wall_ms,
 };
 use crmd_core::copies::{Advice, Report, State};
@@ -55,13 +55,15 @@ impl Instance<'_> {
         }
         self.directory().check_tablespaces()?;
         let resumes = self.server.postmaster().is_none();
-        match resumes {
-            true => {
-                let (old, new, _) = self.take_record()?;
-                self.resume()?;
-                self.keep_log_for(&old, &new.primary);
-            }
-            false => self.promote_standby()?,
+        self.is_promotion = true;
+        if resumes {
+            let (old, new, _) = self.take_record()?;
+            self.resume()?;
+            self.keep_log_for(&old, &new.primary);
+        } else if let Err(text) = self.promote_standby() {
+            // No other copy is promoted until this server is gone, so a silent one gets no time for a clean shutdown.
+            self.state.has_crashed |= self.state.is_silent;
+            return Err(text.into());
         }
         self.directory().end_restore()?;
         let state = &mut self.state;
@@ -103,26 +105,28 @@ impl Instance<'_> {
             .settings
             .owner
             .output(&mut pg_ctl, in_seconds(10))?;
-        let until = self.call.after_percent(90);
-        let mut next_look = in_seconds(1);
-        let is_over = || match self.server.postmaster() {
-            None => true,
-            Some(_) if !self.is_primary() && Instant::now() >= next_look => {
-                // An archive may have more of the log than the standby had.
-                let facts = self.server.facts(in_seconds(2));
-                if facts.is_ok_and(|it| it.replay_wait == Wait::Readers) {
-                    self.server.end_readers();
+        self.await_promotion()?;
+        self.check_end(&old, due)
+    }
+
+    /// Waits until a standby that was told to become the primary has done so. Fails as soon as it has ended or hangs.
+    fn await_promotion(&mut self) -> Result<(), String> {
+        let (until, mut next_look) = (self.call.after_percent(85), in_seconds(1));
+        while self.server.postmaster().is_some() && Instant::now() < until {
+            let is_primary = self.is_primary();
+            if is_primary || Instant::now() >= next_look {
+                match self.ask()? {
+                    Ok(facts) if is_primary && !facts.is_standby => return Ok(()),
+                    // An archive may have more of the log than the standby had.
+                    Ok(facts) if facts.replay_wait == Wait::Readers => self.server.end_readers(),
+                    _ => {}
                 }
                 next_look = in_seconds(1);
-                false
             }
-            Some(_) => self.is_primary() && self.server.facts(until).is_ok_and(|f| !f.is_standby),
-        };
-        if !programs::wait(until, is_over) || !self.is_primary() {
-            let log = self.server.settings.log.display();
-            return Err(format!("PostgreSQL has not become the primary; see {log}"));
+            thread::sleep(MOMENT);
         }
-        self.check_end(&old, due)
+        let log = self.server.settings.log.display();
+        Err(format!("PostgreSQL has not become the primary; see {log}"))
     }
 
     /// Lets the standby replay all that it has confirmed. If it cannot, it leaves the record with its files as they are.

@@ -69,6 +69,7 @@ impl Instance<'_> {
         let is_last_primary = self.record()?.is_some_and(|it| it.primary == heir);
         // A server that has been started knows how much it has only at the end of its replay.
         if is_last_primary || is_heir_new && !self.state.has_followed {
+            self.check_answer()?;
             self.settle(self.call.after_percent(70));
         } else if me != heir && waiting(&me).is_some() {
             return Ok(());

@@ -32,6 +32,8 @@ pub(super) struct State {
     pub(super) phase: Phase,
     /// The server has died here, and has not been of use since.
     pub(super) has_crashed: bool,
+    /// The server has left the last question unanswered.
+    pub(super) is_silent: bool,
     /// The server was told to become the primary, which it may do at any moment.
     pub(super) is_promoting: bool,
     /// The standby has had all that a primary had since the instance was started, so its data has not been replaced with older data.

@@ -184,11 +184,24 @@ impl<'c> Instance<'c> {
             .zip(self.call.meta("notify_operation"));
         match event.unwrap_or_default() {
             _ if self.state.silence.is_some() => Ok(()),
-            ("pre", "promote") => self.tend(Occasion::BeforePromotion),
+            ("pre", "promote") => self.prepare_promotion(),
             ("post", "promote") => self.tend(Occasion::AfterPromotion),
             ("post", "start") => self.tend(Occasion::AfterStart),
             ("post", "stop" | "demote") => self.tend(Occasion::AfterLoss),
             _ => Ok(()),
+        }
+    }
+
+    /// The successor has the `hang_timeout` to answer. If it stays silent, the cluster chooses another current copy.
+    fn prepare_promotion(&mut self) -> Result<(), String> {
+        let me = self.call.meta("on_node").unwrap_or_default();
+        let is_successor = self.named("promote").contains(me);
+        match self.process().filter(|_| is_successor) {
+            Some(server) => {
+                let info = self.look(server)?;
+                self.tend_with(info, Occasion::BeforePromotion)
+            }
+            None => self.tend(Occasion::BeforePromotion),
         }
     }
 

@@ -20,6 +20,7 @@ use crate::{
     scratch::now_ms,
 };
 use crmd_core::copies::{Advice, Report, State};
+use process::remains::Process;
 use std::{
     thread,
     time::{Duration, Instant},
@@ -41,7 +42,7 @@ const QUESTION: Duration = Duration::from_millis(100);
 impl Instance<'_> {
     pub(super) fn promote(&mut self) -> Result<(), Failure> {
         let server = self.process().ok_or("Redis is not running".to_owned())?;
-        let (info, me) = (self.look(server).map_err(String::from)?, self.me()?);
+        let (info, me) = (self.look_in_promotion(server)?, self.me()?);
         if self.is_on_remote_node()? {
             self.cluster()?.set_score(&me, Some(NEVER))?;
             return Err(format!("{me} is a remote node, which cannot record a promotion").into());
@@ -54,19 +55,28 @@ impl Instance<'_> {
         (self.state.led, self.state.promoted_ms) = (Some(record.to_string()), Some(now_ms()));
         self.state.save()?;
         self.remember(&record);
-        self.client
-            .follow("no", "one", self.call.after_percent(80))
-            .map_err(String::from)?;
-        let info = self
-            .client
-            .info(self.call.after_percent(90))
-            .map_err(String::from)?;
+        let info = self.end_replication(server)?;
         record.note_history(&info.position);
         let told = self.report_primary(&info, &Replicas::new());
         let told = told.and_then(|()| self.store(&record.with_standbys(record.standbys.clone())));
         // The next look at this primary does the same.
         told.unwrap_or_else(|text| eprintln!("{text}"));
         Ok(())
+    }
+
+    /// Makes the server a primary, and returns what it says then. A busy server is told again, and one that hangs is given up.
+    fn end_replication(&mut self, server: Process) -> Result<Info, String> {
+        while Instant::now() < self.call.after_percent(80) {
+            if let Err(Trouble::Refused(text)) = self.client.follow("no", "one", in_seconds(1)) {
+                return Err(text);
+            }
+            let info = self.look_in_promotion(server)?;
+            if info.is_primary {
+                return Ok(info);
+            }
+            thread::sleep(MOMENT);
+        }
+        Err("Redis has not become the primary".to_owned())
     }
 
     /// Makes this node the primary of the record, if its copy may be promoted.

@@ -338,6 +338,25 @@ impl Instance<'_> {
         Ok(scene)
     }
 
+    /// Whether a copy that is going to stay on another member has every write that all current replicas have confirmed.
+    pub(super) fn has_complete_peer(&mut self) -> Result<bool, String> {
+        let cluster = self.fresh_cluster()?;
+        let view = View::of_status(&cluster.document()?, time::now_s());
+        let stays = |node: &String| {
+            let mut usable = view.nodes.iter().filter(|it| it.online && !it.unclean);
+            usable.any(|it| it.name == *node && !it.standby && !it.shutdown)
+        };
+        let others = cluster.reports().into_iter();
+        let others = others.filter(|(node, _)| *node != cluster.me && stays(node));
+        let copies = others.filter_map(|(node, report)| Some((node, Hints::of(&report)?.copy?)));
+        let scene = Scene {
+            copies: copies.filter(|(_, copy)| !copy.is_remote).collect(),
+            record: self.record()?,
+            ..Scene::default()
+        };
+        Ok(!scene.lasting().is_empty())
+    }
+
     /// Adds what only the whole document says.
     fn survey(&mut self, scene: &mut Scene, reported: &Nodes) -> Result<(), String> {
         let id = &self.call.id;

@@ -58,10 +58,27 @@ impl Instance<'_> {
             }
         }
         self.state.silence.get_or_insert_default().activity = activity();
+        if self.is_replicated() && !self.is_taken_for_primary() {
+            // The new score makes the cluster decide anew, which may cancel this operation.
+            let told = self.state.save();
+            let told = told.and_then(|()| self.fresh_cluster().and_then(hang::give_way));
+            told.unwrap_or_else(|text| eprintln!("{text}"));
+        }
         Err(Trouble::Late)
     }
 
-    /// Whether a monitor has failed the server in favour of another copy, and it has done nothing since.
+    /// Asks the server in its promotion. No other copy is promoted until a silent server is gone, so that server is given up if
+    /// another copy has its data.
+    pub(super) fn look_in_promotion(&mut self, server: Process) -> Result<Info, String> {
+        let answer = self.look(server);
+        if answer == Err(Trouble::Late) {
+            let has_heir = self.has_complete_peer();
+            self.state.silence.get_or_insert_default().has_heir |= has_heir == Ok(true);
+        }
+        Ok(answer?)
+    }
+
+    /// Whether a monitor or a promotion has failed the server in favour of another copy, and it has done nothing since.
     fn is_given_up(&self, server: Process) -> bool {
         self.state.silence.is_some_and(|it| {
             it.has_heir && Activity::stands_still(it.activity, Activity::of(server.id()))

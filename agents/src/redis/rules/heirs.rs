@@ -144,7 +144,7 @@ impl Scene {
 
     /// The copies that have every write that all current replicas have confirmed, as far as any has.
     fn complete(&self) -> Result<Nodes, Obstacle> {
-        let mut first = self.those(|node, copy| self.is_recorded(node) && self.has_lasted(copy));
+        let mut first = self.lasting();
         if first.is_empty() {
             first = self.restored()?;
         }
@@ -154,6 +154,11 @@ impl Scene {
                 .is_some_and(|own| others.any(|it| own.covers(it)))
         };
         Ok(self.those(|node, _| first.contains(node) || covers_one(node)))
+    }
+
+    /// The copies that are complete whatever the others have.
+    pub(crate) fn lasting(&self) -> Nodes {
+        self.those(|node, copy| self.is_recorded(node) && self.has_lasted(copy))
     }
 
     fn has_lasted(&self, copy: &Copy) -> bool {

@@ -1,6 +1,6 @@
 //! Tests that Redis waits for nothing needless. Each test makes the needless wait endless.
 
-use super::{NEEDED_BY_REDIS, Redis, SNAPSHOTS, Site, WAIT};
+use super::{NEEDED_BY_REDIS, Redis, SNAPSHOTS, STAYS_DOWN, Site, WAIT};
 use tests::{
     assert_has,
     cluster::{NODES, other},
@@ -86,4 +86,46 @@ fn a_failover_needs_no_name_service_and_takes_the_login_that_can_do_it() {
     redis.wait_for_replicas(2);
     assert_ne!(site.primary(), first);
     assert_has(&status(), "Redis has ended");
+}
+
+/// Redis opens its log for every line, and nobody reads this pipe. No signal but SIGKILL helps.
+const HANG: &str = "cd /run/node/redis; rm log; mkfifo -m 666 log; timeout 1 redis-cli save; true";
+
+fn with_log(test: &str) -> Option<Redis> {
+    let patient = format!("{STAYS_DOWN} --op demote.timeout=1h --op stop.timeout=1h");
+    Redis::up(test, "logfile /run/node/redis/log", &patient)
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_successor_that_hangs_is_ended_and_another_copy_takes_over() {
+    let Some(redis) = with_log("a hung successor of Redis") else {
+        return;
+    };
+    let (site, first) = (&redis.0, redis.0.primary());
+    let heir = other(first);
+    redis.write(1..=100, 2);
+    let move_there = format!("{HANG}; crm_resource --move -r db --promoted -N {heir}");
+    site.cluster.on(heir, &move_there);
+    let (failed, status) = (format!("promote failed on {heir}"), || site.status(first));
+    WAIT.until_or_show(&failed, || status().contains(&failed), status);
+    assert_eq!((redis.count(), site.cluster.fenced()), (100, 0));
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_replica_that_answers_is_preferred_to_one_that_hangs() {
+    let Some(redis) = with_log("a hung replica of Redis") else {
+        return;
+    };
+    let (site, first) = (&redis.0, redis.0.primary());
+    // Of two replicas with the same data, the first by name is promoted.
+    let hung = other(first);
+    redis.write(1..=100, 2);
+    site.cluster.on(hung, HANG);
+    redis.kill_process();
+    assert_eq!((redis.count(), site.cluster.fenced()), (100, 0));
+    let history = site.cluster.run("systole history");
+    assert!(!history.contains("promote FAILED"), "{history}");
+    assert_ne!(site.primary(), hung);
 }

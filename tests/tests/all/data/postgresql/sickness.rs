@@ -114,3 +114,65 @@ fn the_primary_leaves_a_node_whose_cable_is_pulled() {
     database.write();
     assert_eq!(database.site.cluster.fenced(), 0);
 }
+
+/// Freezes every process of the server on a node.
+fn freeze() -> String {
+    format!("pid=$(head -n 1 {DATA}/postmaster.pid); kill -STOP $pid $(pgrep -P $pid)")
+}
+
+/// With these options, a server that is given the time for a clean shutdown or an answer outlasts the test.
+const PATIENT: &str = "--op stop.timeout=1h --op demote.timeout=1h --meta failure-timeout=1h";
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_successor_that_hangs_is_ended_and_another_copy_takes_over() {
+    let Some(mut database) = Database::up("a hung successor of PostgreSQL", PATIENT) else {
+        return;
+    };
+    database.wait_for_standbys(2);
+    database.write();
+    let move_there = format!("{}; crm_resource --move -r db --promoted -N beta", freeze());
+    database.site.cluster.on("beta", &move_there);
+    database.wait_for_status("gamma", "promote failed on beta");
+    database.assert_nothing_is_lost();
+    database.write();
+    assert_eq!(database.site.cluster.fenced(), 0);
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_copy_that_answers_is_preferred_to_one_that_hangs() {
+    let Some(mut database) = Database::up("a hung standby of PostgreSQL", PATIENT) else {
+        return;
+    };
+    database.wait_for_standbys(2);
+    database.write();
+    let cluster = &database.site.cluster;
+    // Of two standbys with the same data, the first by name is promoted.
+    cluster.on("beta", &freeze());
+    cluster.run(&format!("kill -9 $(head -n 1 {DATA}/postmaster.pid)"));
+    database.assert_nothing_is_lost();
+    let history = cluster.run("systole history");
+    assert!(!history.contains("promote FAILED"), "{history}");
+    assert_ne!(database.site.primary(), "beta");
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_server_that_hangs_just_before_its_node_is_emptied_is_not_waited_for() {
+    let Some(mut database) = Database::up("hung PostgreSQL in standby", PATIENT) else {
+        return;
+    };
+    database.wait_for_standbys(2);
+    database.write();
+    // The standby comes first, and then the primary. The order to stop cancels the monitor that would have noticed.
+    for node in ["gamma", "alpha"] {
+        let cluster = &database.site.cluster;
+        cluster.on(node, &format!("{}; crm_standby -N {node} -v on", freeze()));
+        WAIT.until("the server is gone", || {
+            cluster.lab.sh(node, "pgrep -x postgres").text.is_empty()
+        });
+        database.assert_nothing_is_lost();
+        database.write();
+    }
+}
