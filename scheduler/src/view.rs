@@ -8,6 +8,7 @@ mod extras;
 mod history;
 mod nodes;
 mod placement_constraints;
+mod probes;
 mod reach;
 mod resources;
 
@@ -25,6 +26,7 @@ use crate::{
 
 pub use crate::model::{NodeIndex, ResourceIndex, Role, Table, pauses::Pause};
 pub use crate::read::failures::Expiry;
+pub use probes::Probes;
 pub use reach::Reach;
 
 /// Everything a status tool can show.

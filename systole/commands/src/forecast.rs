@@ -14,7 +14,7 @@ use diagnosis::{drill::Placement, status, view::in_service};
 use ocf_agents::check::settings::ATTRIBUTE;
 use scheduler::{
     Planned, PlannedAction,
-    view::{Resource, Role, View},
+    view::{Probes, Resource, Role, View},
 };
 use serde_json::json;
 use std::{
@@ -43,6 +43,8 @@ pub(crate) struct Forecast {
     pub(crate) demotes: BTreeSet<String>,
     /// The state afterwards; `None` if it is not known.
     pub(crate) end: Option<View>,
+    /// The warning that probes which are still to come may prove this forecast wrong.
+    pub(crate) doubt: Option<String>,
     /// What the change concerns.
     pub(crate) scope: Scope,
     /// The document from which that state follows.
@@ -100,10 +102,12 @@ impl Forecast {
         let planned = BTreeSet::from_iter(planned.iter().map(|change| &change.subject));
         let affected = changes.iter().map(|change| change.subject.clone());
         let affected = affected.filter(|subject| !planned.contains(subject));
-        let scope = Scope::of_change(before, edited_document, &view, affected);
+        let probes = Probes::to_come(before, now_s);
+        let scope = Scope::of_change(before, edited_document, (&view, &probes), affected);
         let scope = scope.with_relatives([before, edited_document]);
         let started = started.map(|(name, _)| name);
         Self {
+            doubt: diagnosis::waiting::unprobed_warning(&probes, |name| scope.covers(name)),
             starts: started.filter(|name| scope.covers(name)).collect(),
             scope,
             actions: changes.into_iter().map(Action::of).collect(),

@@ -175,6 +175,9 @@ impl Order {
         report.set("predicted", json!(self.forecast.is_some()));
         if let Some(forecast) = &self.forecast {
             forecast.tell(report);
+            if let Some(doubt) = forecast.doubt.as_ref().filter(|_| !source.is_file()) {
+                report.line(doubt);
+            }
             let ends = |_: &str, id: &str| forecast.demotes.contains(id);
             let mut warnings = crate::pgsql::warnings(&self.before, ends);
             warnings.extend(copies::erased(&self.before, forecast));

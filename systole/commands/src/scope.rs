@@ -4,7 +4,10 @@ use crate::{configuration as config, parts::PAUSE};
 use cib::Element;
 use client::{Failure, source::Source, time};
 use diagnosis::waiting;
-use scheduler::{Memory, base_name, view::View};
+use scheduler::{
+    Memory, base_name,
+    view::{Probes, View},
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     thread,
@@ -29,12 +32,12 @@ impl Scope {
         Self(Some(ids.into_iter().collect()))
     }
 
-    /// The resources that a change edits or constrains, those on the nodes that it edits, and the `affected` ones. A change of
-    /// anything else, such as an option, concerns the whole cluster.
+    /// The resources that a change edits or constrains, those that run or are to be probed on the nodes that it edits, and the
+    /// `affected` ones. A change of anything else, such as an option, concerns the whole cluster.
     pub(crate) fn of_change(
         before: &Element,
         after: &Element,
-        view: &View,
+        (view, probes): (&View, &Probes),
         affected: impl IntoIterator<Item = String>,
     ) -> Self {
         let changed = changed(before, after);
@@ -52,7 +55,7 @@ impl Scope {
                         .flat_map(|part| NAMING.iter().filter_map(|it| part.attr(it)))
                         .map(str::to_owned),
                 ),
-                "nodes" => ids.extend(running_on(view, element.attr("uname"))),
+                "nodes" => ids.extend(may_run_on(view, probes, element.attr("uname"))),
                 _ => return Self::default(),
             }
         }
@@ -126,11 +129,14 @@ fn changed<'e>(before: &'e Element, after: &'e Element) -> Vec<(&'e str, &'e Ele
     [only(&old, &new), only(&new, &old)].concat()
 }
 
-fn running_on(view: &View, node: Option<&str>) -> Vec<String> {
+fn may_run_on(view: &View, probes: &Probes, node: Option<&str>) -> Vec<String> {
     let nodes = view.nodes.iter().filter(|it| Some(&*it.name) == node);
     let running = nodes.flat_map(|it| &it.running);
     let running = running.filter_map(|at| view.resources.get(*at));
-    running.map(|it| base_name(&it.id).to_owned()).collect()
+    let unprobed = probes.all().filter(|(_, at)| Some(*at) == node);
+    let names = running.map(|it| base_name(&it.id));
+    let names = names.chain(unprobed.map(|(name, _)| name));
+    names.map(str::to_owned).collect()
 }
 
 #[cfg(test)]
@@ -151,7 +157,8 @@ mod tests {
     fn a_change_concerns_the_resources_that_it_names() {
         let before = document("", "Dummy", "");
         let view = View::of(&before, 0);
-        let scope = |after: &Element| Scope::of_change(&before, after, &view, None);
+        let known = (&view, &Probes::default());
+        let scope = |after: &Element| Scope::of_change(&before, after, known, None);
         let of = |ids: &[&str]| Scope::of(ids.iter().map(|id| (*id).to_owned()));
         assert_eq!(scope(&document("", "nginx", "")), of(&["web"]));
         let ban = r#"<rsc_location id="ban" rsc="db" node="a" score="-INFINITY"/>"#;

@@ -131,6 +131,10 @@ impl Tool for Arguments {
                 .iter()
                 .for_each(|line| output.line(&format!("{line}\n")));
         }
+        if live.as_ref().is_some_and(|it| it.quorate) && !self.json && !output.is_xml() {
+            let warning = reasons::unprobed(&cib, now_s, self.resource.as_deref());
+            warning.inspect(|line| output.line(&format!("{line}\n")));
+        }
         let mut supposed = cib.clone();
         for edit in &edits {
             edit.apply(&mut supposed, now_s)?;

@@ -35,6 +35,7 @@ mod split_address;
 mod staleness;
 pub mod takeover;
 mod undoing;
+mod unprobed;
 mod votes;
 pub mod watchdogs;
 
@@ -92,6 +93,7 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
+use unprobed::Unprobed;
 pub(crate) use votes::Minority;
 pub use votes::Votes;
 
@@ -421,6 +423,9 @@ struct Cluster {
     /// The line that names the remote and guest nodes.
     #[serde(skip)]
     remotes: Option<String>,
+    /// What the cluster is about to probe. A file has nothing of the kind.
+    #[serde(skip)]
+    unprobed: Unprobed,
 }
 
 impl Cluster {
@@ -471,6 +476,7 @@ impl Cluster {
                 .filter(|l| !limited::is_remote(l))
                 .map_or_else(Vec::new, |l| remotes::unseen(view, l)),
             remotes: remotes::line(view),
+            unprobed: Unprobed::default(),
         }
     }
 
@@ -510,6 +516,9 @@ struct ResourceState {
     waits_for: Option<Awaited>,
     /// It is in service.
     serves: bool,
+    /// It is unknown whether it is in service, because it has yet to be probed on these nodes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unprobed_on: Vec<String>,
     /// It is unknown whether it runs, because its node is offline.
     uncertain: bool,
     /// It is in maintenance and not monitored. It ran when maintenance began.
@@ -646,6 +655,10 @@ impl Answer {
             rebooting,
             is_rolling: rolling.is_some(),
             is_limited,
+            unprobed: match live.is_some_and(|it| it.quorate) && !is_limited {
+                true => Unprobed::of(cib, view, now_s),
+                false => Unprobed::default(),
+            },
             ..Cluster::of(view, live, &links)
         };
         let (limit, memory) = (Limit::new(now_s), &mut Memory::default());
@@ -692,6 +705,7 @@ impl Answer {
         problems.extend(checks::silent(cib, view));
         problems.extend(converted::problems(cib, view));
         problems.extend(services.down);
+        problems.extend(cluster.unprobed.problem(view));
         let routed = crate::routes::all(cib);
         problems.extend(routes::problems(&routed, view, now_s));
         problems.extend(copies::incomplete(&reported));
@@ -747,7 +761,8 @@ impl Answer {
             &failed_starts,
             (limit, memory),
         )
-        .filter(|_| !is_limited);
+        .filter(|_| !is_limited)
+        .map(|it| it.without(cluster.unprobed.names(view)));
         let is_paused = !paused.is_empty() || !fencing.resting.is_empty();
         let pair = loss.as_ref().and_then(Loss::helpless_pair);
         let weakness = fencing.weakness(pair).filter(|_| !is_paused && !is_limited);
@@ -825,7 +840,7 @@ impl Answer {
             at_once: loss.as_ref().and(live).and_then(|_| votes.at_once()),
             loss,
             rooms,
-            resources: resources(view, &reported, &waits, now_s),
+            resources: resources(view, &reported, &waits, &cluster.unprobed, now_s),
             cuts,
             problems,
             notes,
@@ -886,7 +901,14 @@ impl Answer {
         };
         let is_partial = self.is_partial();
         let here = if is_partial { " here" } else { "" };
-        lines.push(format!("Resources  {serving} of {all} running{here}{seen}"));
+        let unprobed = self.resources.iter().filter(|r| !r.unprobed_on.is_empty());
+        let open = match unprobed.count() {
+            0 => String::new(),
+            count => format!(", {count} not probed yet"),
+        };
+        lines.push(format!(
+            "Resources  {serving} of {all} running{here}{seen}{open}"
+        ));
         let width = self.resources.iter().map(|r| r.id.chars().count()).max();
         for r in &self.resources {
             let width = width.unwrap_or(0);
@@ -1002,6 +1024,10 @@ impl ResourceState {
             nodes if changes.is_empty() => format!("{} on {}", self.role, nodes.join(", ")),
             nodes => format!("{} on {}; {changes}", self.role, nodes.join(", ")),
         };
+        if !self.unprobed_on.is_empty() {
+            let nodes = self.unprobed_on.join(", ");
+            words.push_str(&format!("; not probed yet on {nodes}"));
+        }
         if self.failed {
             words.push_str(", FAILED");
         }
@@ -1014,7 +1040,7 @@ impl ResourceState {
         if self.removed {
             words.push_str("; deleted from the configuration, will be stopped");
         }
-        if self.disabled {
+        if self.disabled && self.unprobed_on.is_empty() {
             words.push_str(" (as configured)");
         }
         if let Some(awaited) = &self.waits_for {
@@ -1050,10 +1076,11 @@ fn resources(
     view: &View,
     copies: &[crate::copies::Copy],
     waits: &waiting::Waits,
+    unprobed: &Unprobed,
     now_s: i64,
 ) -> Vec<ResourceState> {
     let (all, lookup) = (in_service::configured(view), Lookup::of(view));
-    all.filter_map(|place| resource(&lookup, place, copies, waits, now_s))
+    all.filter_map(|place| resource(&lookup, place, copies, waits, unprobed, now_s))
         .filter(|resource| !marks::is_of(marks::ROLLING, &resource.id))
         .collect()
 }
@@ -1063,6 +1090,7 @@ fn resource(
     place: ResourceIndex,
     copies: &[crate::copies::Copy],
     waits: &waiting::Waits,
+    unprobed: &Unprobed,
     now_s: i64,
 ) -> Option<ResourceState> {
     let view = lookup.view;
@@ -1087,6 +1115,7 @@ fn resource(
         }
     }
     let role = match r.kind {
+        _ if nodes.is_empty() && unprobed.covers(place) => "Unknown".to_owned(),
         Kind::Primitive => r.shown_role.clone(),
         _ if nodes.is_empty() => "Stopped".to_owned(),
         _ => "Started".to_owned(),
@@ -1104,10 +1133,8 @@ fn resource(
         nodes,
         changes: in_service::changes(view, place, now_s),
         waits_for: waits.of_resource(view, place).cloned(),
-        serves: match r.promotable && !by_hand::is_kept_unpromoted(r) {
-            true => in_service::role(view, place) == Some(Role::Promoted),
-            false => in_service::serves(view, place),
-        },
+        serves: unprobed::serves(view, place),
+        unprobed_on: unprobed.nodes_of(place),
         copies: copies
             .iter()
             .filter(|copy| copy.resource == r.name)

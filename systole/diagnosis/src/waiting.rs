@@ -6,7 +6,7 @@ use crmd_core::view::{Awaited, NodeView, Wait};
 use scheduler::{
     Memory, base_name,
     graph::ActionKind,
-    view::{ResourceIndex, View},
+    view::{Probes, ResourceIndex, View},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,6 +68,20 @@ pub(crate) fn words(awaited: &Awaited) -> String {
         Awaited::CleanUp => "a clean-up".to_owned(),
         _ => "other work of the cluster".to_owned(),
     }
+}
+
+/// Warns that a prediction takes some primitives for stopped only because they have not been probed yet. `is_meant` is asked for the
+/// name of each primitive.
+#[must_use]
+pub fn unprobed_warning(probes: &Probes, is_meant: impl Fn(&str) -> bool) -> Option<String> {
+    let (names, nodes): (BTreeSet<_>, BTreeSet<_>) =
+        probes.all().filter(|(name, _)| is_meant(name)).unzip();
+    let [names, nodes] = [names, nodes].map(|all| Vec::from_iter(all).join(", "));
+    (!names.is_empty()).then(|| {
+        format!(
+            "The cluster has yet to probe {names} on {nodes}. This prediction is wrong if a probe finds a resource running."
+        )
+    })
 }
 
 /// Whether the cluster is busy, but has nothing left to do for these resources and for those related to them. Returns the names of

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
 use tests::{
+    assert_has,
     cluster::{Cluster, NODES, eventually, other},
     executable,
 };
@@ -58,4 +59,34 @@ fn a_start_that_takes_minutes_holds_up_only_what_is_related() {
             .text
             .contains(WAITS)
     );
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn a_service_that_is_not_probed_yet_is_not_taken_for_stopped() {
+    let Some(program) = executable("slow probes") else {
+        return;
+    };
+    let home = r#"<rsc_location id="db-home" rsc="db" node="alpha" score="100"/>"#;
+    let cluster = Cluster::with(&program, &[], DATABASE, home);
+    let runs_on = |node| {
+        cluster
+            .lab
+            .sh(node, "ls $HA_RSCTMP /run/resource-agents")
+            .text
+            .contains("Dummy-db")
+    };
+    assert!(runs_on("alpha"));
+    cluster.run("crm_resource -r db -p op_sleep -v 12 && crm_resource --wait");
+    cluster.run("timeout 2 crm_resource --refresh -r db || true");
+    for (command, words) in [
+        ("systole status", "Unknown; not probed yet on alpha"),
+        ("systole service list", "is not probed yet on alpha"),
+        ("systole explain db", "has yet to probe db on alpha"),
+    ] {
+        assert_has(&cluster.lab.sh("beta", command).text, words);
+    }
+    let said = cluster.run("systole node standby alpha --yes --hold 0");
+    assert!(!runs_on("alpha"), "{said}");
+    assert_has(&said, "has yet to probe db on alpha");
 }

@@ -13,10 +13,13 @@ use diagnosis::{
     copies::{self, Copy},
     view::in_service,
 };
-use scheduler::view::{Resource, ResourceIndex, Role, View};
+use scheduler::view::{Probes, Resource, ResourceIndex, Role, View};
 use serde::Serialize;
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cell::LazyCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 #[derive(Debug, Serialize)]
 pub(super) struct Service {
@@ -32,6 +35,9 @@ pub(super) struct Service {
     /// It is left running although its server does not answer.
     #[serde(skip)]
     pub(super) is_silent: bool,
+    /// It may run all the same, because it has yet to be probed on these nodes.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    unprobed_on: BTreeSet<String>,
     /// The operation that is in progress on one of its parts.
     #[serde(skip)]
     doing: Option<String>,
@@ -54,7 +60,14 @@ pub(super) fn run(report: &mut Report) -> Result<u8, Failure> {
     let mut source = Source::from_environment()?;
     let document = source.document()?;
     let view = View::of(&document, time::now_s());
-    let (services, others) = (all(&document, &view), others(&document, &view));
+    let (mut services, mut others) = (all(&document, &view), others(&document, &view));
+    if !source.is_file() && view.summary.quorate {
+        let probes = LazyCell::new(|| Probes::to_come(&document, time::now_s()));
+        for service in services.iter_mut().chain(&mut others) {
+            let absent = parts::places(&view, &service.resources).filter(|at| !serves(&view, *at));
+            service.unprobed_on = absent.flat_map(|at| probes.may_find(&view, at)).collect();
+        }
+    }
     report.set("services", json!(services));
     report.set("other_resources", json!(others));
     if services.is_empty() && others.is_empty() {
@@ -171,6 +184,7 @@ impl Service {
             addresses,
             runs,
             is_silent,
+            unprobed_on: BTreeSet::new(),
             doing: parts::doing(view, parts::places(view, &resources)),
             node: nodes(false).pop_first(),
             nodes: nodes(false),
@@ -201,6 +215,10 @@ impl Service {
     pub(super) fn state(&self) -> String {
         if self.is_silent {
             return "DOES NOT ANSWER; to see why: systole status".to_owned();
+        }
+        if !self.unprobed_on.is_empty() {
+            let nodes = crate::forecast::listed(&self.unprobed_on);
+            return format!("is not probed yet on {nodes}, so its state is unknown");
         }
         if !self.runs || self.nodes.is_empty() {
             return match &self.doing {

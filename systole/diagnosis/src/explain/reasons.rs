@@ -75,6 +75,20 @@ pub(super) fn add_waits(cib: &Element, now_s: i64, waits: &Waits, all: &mut [Exp
     }
 }
 
+/// Returns a warning if the resource in question, or else any resource, is still to be probed somewhere.
+pub(super) fn unprobed(cib: &Element, now_s: i64, resource: Option<&str>) -> Option<String> {
+    let view = View::of_status(cib, now_s);
+    let own = resource.and_then(|it| view.find(it));
+    let parts = own.map(|at| view.primitives(view.top_of(at)));
+    let is_named =
+        |name: &str, at: &ResourceIndex| scheduler::base_name(&view.resources[*at].id) == name;
+    waiting::unprobed_warning(&scheduler::view::Probes::to_come(cib, now_s), |name| {
+        parts
+            .as_ref()
+            .is_none_or(|all| all.iter().any(|at| is_named(name, at)))
+    })
+}
+
 /// Returns resources in maintenance that were running when last seen and are not monitored.
 pub(super) fn only_last_seen(cib: &Element, now_s: i64) -> Vec<String> {
     let view = View::of(cib, now_s);

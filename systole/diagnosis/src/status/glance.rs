@@ -107,7 +107,7 @@ pub fn settled(document: &Element, now_s: i64) -> Option<Picture> {
         resources: rows(
             document,
             &view,
-            &resources(&view, &[], &Waits::default(), now_s),
+            &resources(&view, &[], &Waits::default(), &Default::default(), now_s),
             false,
             now_s,
         ),
@@ -171,7 +171,7 @@ fn rows(
 ) -> Vec<Resource> {
     let mut reading = None;
     let mut rows = Vec::new();
-    for (place, state) in in_service::configured(view).zip(states) {
+    for (number, (place, state)) in in_service::configured(view).zip(states).enumerate() {
         let parent = view
             .resources
             .get(place)
@@ -179,7 +179,11 @@ fn rows(
         if let Some((at, group)) =
             parent.filter(|(_, p)| p.kind == Kind::Group && p.children.first() == Some(&place))
         {
-            let (state, tone) = group_state(view, at);
+            let mut own = states.iter().skip(number).take(group.children.len());
+            let (state, tone) = match own.any(|it| !it.unprobed_on.is_empty()) {
+                true => ("group, not probed yet".to_owned(), Tone::Plain),
+                false => group_state(view, at),
+            };
             rows.push(Resource {
                 id: group.name.clone(),
                 state,
@@ -238,6 +242,7 @@ fn group_state(view: &View, group: ResourceIndex) -> (String, Tone) {
 fn tone(state: &ResourceState) -> Tone {
     match state {
         s if s.failed || s.uncertain || s.node_is_lost => Tone::Bad,
+        s if !s.unprobed_on.is_empty() => Tone::Notice,
         s if s.disabled || s.unwatched || s.removed || !s.changes.is_empty() => Tone::Notice,
         s if s.serves && s.copies.iter().any(|copy| copy.report.problem.is_some()) => Tone::Bad,
         s if s.serves && s.copies.iter().any(|copy| !copy.report.state.is_current()) => {

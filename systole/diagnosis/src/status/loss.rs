@@ -40,6 +40,9 @@ pub(super) struct Loss {
     pub(super) nothing_runs: bool,
     /// Resources that are not running even now.
     pub(super) idle: Vec<String>,
+    /// Resources that may be running, and have not been probed yet. Nothing is predicted for them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) unprobed: Vec<String>,
     /// For each node the resources that would not survive its loss.
     pub(super) victims: Vec<Victims>,
     /// It reckons with failed starts that the scheduler has forgotten.
@@ -185,6 +188,13 @@ fn idle(view: &View, running: &BTreeMap<String, Role>) -> Vec<String> {
 }
 
 impl Loss {
+    /// The same without the claim that these resources do not run.
+    pub(super) fn without(mut self, unprobed: Vec<String>) -> Self {
+        self.nothing_runs &= unprobed.is_empty();
+        self.idle.retain(|name| !unprobed.contains(name));
+        Self { unprobed, ..self }
+    }
+
     /// The line on the screen.
     pub(super) fn line(&self, online: usize) -> String {
         let text = match self {
@@ -202,6 +212,9 @@ impl Loss {
             Self { victims, .. } if !victims.is_empty() => {
                 let names: Vec<&str> = victims.iter().map(|v| v.node.as_str()).collect();
                 format!("NOT everything survives the loss of {}", names.join(", "))
+            }
+            Self { unprobed, .. } if !unprobed.is_empty() => {
+                format!("unknown until the cluster has probed {}", listed(unprobed))
             }
             Self { asked, .. } if asked.is_empty() => "unknown, the check timed out".to_owned(),
             Self { asked, .. } if asked.len() < online => format!(

@@ -746,6 +746,11 @@ fn node(
             format!("Node {name} is in standby because something failed there."),
             format!("once that is fixed: systole service cleanup --node {name}"),
         ),
+        n if n.standby && running.is_empty() && cluster.unprobed.is_due_on(name) => problem(
+            format!("Node {name} is in standby: its probes have yet to show whether it still runs anything."),
+            format!("wait before you work on it; to use it again: crm_standby -N {name} -D"),
+        )
+        .by(Edit::Standby(name.clone(), false)),
         n if n.standby && cluster.is_rolling => problem(
             format!("Node {name} is in standby during a rolling maintenance: it runs nothing."),
             "that ends when its work is done",

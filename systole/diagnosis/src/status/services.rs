@@ -88,7 +88,8 @@ impl Services {
                     .flatten()
                     .map(|it| no_primary::why(view, it, quorum)),
             };
-            let Some(problem) = service.trouble(quorum, now_s).filter(|_| is_wanted) else {
+            let is_missed = is_wanted && !cluster.unprobed.covers(at);
+            let Some(problem) = service.trouble(quorum, now_s).filter(|_| is_missed) else {
                 failed_before.extend(service.failed_before());
                 continue;
             };

@@ -1073,5 +1073,38 @@ fn commits_that_wait_for_a_lost_standby_are_a_problem() {
     );
 }
 
+/// A refresh has erased what was known of web, and beta has been put into standby.
+#[test]
+fn what_is_not_probed_yet_is_not_called_stopped() {
+    let text = three(&primitive("web", "Dummy"), "", &[]).replace(
+        r#"<node id="2" uname="beta"/>"#,
+        r#"<node id="2" uname="beta"><instance_attributes id="b"><nvpair id="s" name="standby" value="on"/></instance_attributes></node>"#,
+    );
+    let cib = Element::parse(&text.replace(&device_runs(), "")).unwrap();
+    let asked = Asked::of_view(NodeView {
+        node: "alpha".to_owned(),
+        version: "1".to_owned(),
+        coordinator: Some("alpha".into()),
+        quorate: true,
+        members: Vec::from(["alpha", "beta", "gamma"].map(|it| member(it, 0))),
+        ..NodeView::default()
+    });
+    expect![[r#"
+        Cluster    quorum, coordinator alpha, busy, version 1
+        Nodes      2 of 3 online: alpha, beta STANDBY, gamma
+        Fencing    on, using fence
+        Spare      unknown until the cluster has probed fence, web
+                   at once, any 1 of 3 can be lost; 2 together cannot
+        Resources  0 of 2 running, 2 not probed yet
+          fence  Unknown; not probed yet on alpha, beta, gamma
+          web    Unknown; not probed yet on alpha, beta, gamma
+
+        1. The state of fence, web is not known: the probes on alpha, beta, gamma are still to come.
+           -> wait; crm_resource --wait returns when the cluster has finished
+        2. Node beta is in standby: its probes have yet to show whether it still runs anything.
+           -> wait before you work on it; to use it again: crm_standby -N beta -D"#]]
+    .assert_eq(&Answer::at(&cib, asked, 0).0.lines().join("\n"));
+}
+
 mod first_seconds;
 mod one_finding;
