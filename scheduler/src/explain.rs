@@ -362,7 +362,7 @@ fn explanation(c: &mut Cluster, rsc: RscIx, plan: &Plan) -> Explanation {
         let row = node_reasons(c, rsc, lead, node);
         out.nodes.push(row);
     }
-    obstacles::compare(c, &mut out);
+    obstacles::compare(c, lead, &mut out);
     out.promotion = roles::promotion(c, rsc);
     out
 }

@@ -562,6 +562,8 @@ pub(crate) struct Cluster<'a> {
     pub(crate) pauses: pauses::Pauses,
     /// The node that each resource prefers because its traffic is routed there. A group's first member stands for the group.
     pub(crate) traffic: BTreeMap<RscIx, NodeIx>,
+    /// For each outermost resource, the nodes on which a clone that it needs does not run yet, if that clone runs on others.
+    pub(crate) unready: BTreeMap<RscIx, BTreeSet<NodeIx>>,
     /// The routes, each with the nodes on which its failures must not move anything else.
     pub(crate) routes: BTreeMap<RscIx, Vec<NodeIx>>,
     /// Nodes sorted by name.

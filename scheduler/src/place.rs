@@ -6,6 +6,7 @@ pub(crate) mod containers;
 pub(crate) mod instances;
 pub(crate) mod pauses;
 pub(crate) mod promotion;
+pub(crate) mod readiness;
 pub(crate) mod repeated_failures;
 pub(crate) mod routes;
 pub(crate) mod utilization;

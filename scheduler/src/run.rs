@@ -331,6 +331,7 @@ impl<'a> Cluster<'a> {
             failed_ops: Vec::new(),
             pauses: Default::default(),
             traffic: BTreeMap::new(),
+            unready: BTreeMap::new(),
             routes: BTreeMap::new(),
             node_order: Vec::new(),
             rsc_defaults: Default::default(),

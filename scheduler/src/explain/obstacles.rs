@@ -9,7 +9,7 @@ use crate::{
     explain::{self, Explanation, NodeReasons, Reason, Why, describe, show_score},
     ledger::ordering::find_actions,
     model::{ActIx, ActReason, Cluster, Kind, NodeIx, Requires, RscIx, Task, causes},
-    place::assign,
+    place::{assign, readiness},
     value::{
         document,
         names::base_name,
@@ -396,7 +396,7 @@ fn of_state(c: &Cluster, node: NodeIx) -> Vec<Reason> {
 }
 
 /// Explains why the chosen node was preferred to the other possible nodes.
-pub(crate) fn compare(c: &Cluster, out: &mut Explanation) {
+pub(crate) fn compare(c: &Cluster, rsc: RscIx, out: &mut Explanation) {
     let best = out.nodes.iter().find(|row| row.is_chosen);
     let Some((name, best)) = best.and_then(|row| Some((row.node.clone(), row.score?))) else {
         return;
@@ -416,7 +416,7 @@ pub(crate) fn compare(c: &Cluster, out: &mut Explanation) {
         } else if score == best {
             let text = format!(
                 "{name} has the same score but was chosen because {}",
-                tie(c, &row.node)
+                tie(c, rsc, &name, &row.node)
             );
             Reason::new(Why::Tie, text)
         } else if out.blockers.is_empty() {
@@ -429,13 +429,18 @@ pub(crate) fn compare(c: &Cluster, out: &mut Explanation) {
     }
 }
 
-fn tie(c: &Cluster, loser: &str) -> &'static str {
+fn tie(c: &Cluster, rsc: RscIx, winner: &str, loser: &str) -> &'static str {
+    let delays = |name| {
+        let node = c.node_names.get(name);
+        node.is_some_and(|node| readiness::delays_start(c, rsc, *node))
+    };
     let is_dead = c
         .node_names
         .get(loser)
         .is_some_and(|node| c.is_dead_guest(*node));
     match c.options.placement {
         _ if is_dead => "this guest would have to boot first",
+        _ if delays(loser) && !delays(winner) => "the clones that this one needs already run there",
         options::Placement::Balanced => {
             "it has more free capacity, or fewer resources, or comes first by name"
         }

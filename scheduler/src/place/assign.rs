@@ -13,7 +13,10 @@ use crate::{
         self, Cluster, Discover, Heard, Kind, NodeIx, Role, RscIx, Table, Task, causes,
         trace::{Fact, TraceLine},
     },
-    place::{colocation, containers, instances, pauses, repeated_failures, routes, utilization},
+    place::{
+        colocation, containers, instances, pauses, readiness, repeated_failures, routes,
+        utilization,
+    },
     read::{failures, histories},
     value::{
         merge_sort, names,
@@ -43,6 +46,7 @@ pub(crate) fn apply_criteria(c: &mut Cluster) {
         apply_lock(c, c.top[at]);
     }
     routes::find(c);
+    readiness::find(c);
     let nodes = c.nodes.indices();
     let failed: Table<NodeIx, bool> = nodes.map(|node| failures::has_failures(c, node)).collect();
     let any_failed = failed.contains(&true);
@@ -454,7 +458,7 @@ fn best_node(c: &mut Cluster, rsc: RscIx, prefer: Option<NodeIx>, stop_if_fail: 
         let merit = |node| {
             (
                 score_of(c, node),
-                !c.is_unready_guest(node, c.current_node(rsc)),
+                !is_unready(c, Some(rsc), node, c.current_node(rsc)),
             )
         };
         let worse = merit(prefer) < merit(first);
@@ -529,7 +533,7 @@ pub(crate) fn guest_usable(c: &Cluster, node: NodeIx) -> bool {
 pub(crate) fn sorted_nodes(c: &Cluster, rsc: RscIx) -> Vec<NodeIx> {
     let active = c.current_node(rsc);
     let mut nodes: Vec<NodeIx> = c.rscs[rsc].allowed.nodes().collect();
-    sort_table(c, &c.rscs[rsc].allowed, &mut nodes, active);
+    sort_for(c, Some(rsc), &c.rscs[rsc].allowed, &mut nodes, active);
     nodes
 }
 
@@ -546,7 +550,8 @@ fn first_node(c: &Cluster, rsc: RscIx) -> Option<NodeIx> {
         if best == Some(node) || best.is_some() && entry.score.max(-INFINITY) < score {
             continue;
         }
-        let better = |best| key(c, table, active, node) < key(c, table, active, best);
+        let key = |node| key(c, Some(rsc), table, active, node);
+        let better = |best| key(node) < key(best);
         if best.is_none_or(better) {
             best = Some(node);
             score = sort_score(c, table, node);
@@ -563,6 +568,7 @@ fn ranks(c: &Cluster) -> bool {
 /// Returns the sort key of a node; the best node has the smallest.
 fn key(
     c: &Cluster,
+    rsc: Option<RscIx>,
     table: &model::NodeTable,
     active: Option<NodeIx>,
     node: NodeIx,
@@ -570,11 +576,16 @@ fn key(
     let n = &c.nodes[node];
     (
         Reverse(sort_score(c, table, node)),
-        c.is_unready_guest(node, active),
+        is_unready(c, rsc, node, active),
         n.placed,
         active != Some(node),
         n.rank,
     )
+}
+
+/// Whether a start on a node would have to wait for a guest's machine, or for something that the resource needs there.
+fn is_unready(c: &Cluster, rsc: Option<RscIx>, node: NodeIx, active: Option<NodeIx>) -> bool {
+    c.is_unready_guest(node, active) || rsc.is_some_and(|it| readiness::delays_start(c, it, node))
 }
 
 /// Returns the score by which a node is sorted. Nodes that cannot run resources come last.
@@ -593,11 +604,22 @@ pub(crate) fn sort_table(
     nodes: &mut [NodeIx],
     active: Option<NodeIx>,
 ) {
+    sort_for(c, None, table, nodes, active);
+}
+
+/// The same for a resource, for which a node is not ready either if something that it needs does not run there yet.
+fn sort_for(
+    c: &Cluster,
+    rsc: Option<RscIx>,
+    table: &model::NodeTable,
+    nodes: &mut [NodeIx],
+    active: Option<NodeIx>,
+) {
     if ranks(c) {
-        return nodes.sort_by_cached_key(|node| key(c, table, active, *node));
+        return nodes.sort_by_cached_key(|node| key(c, rsc, table, active, *node));
     }
     let score = |node: NodeIx| sort_score(c, table, node);
-    let is_unready = |node: NodeIx| c.is_unready_guest(node, active);
+    let is_unready = |node: NodeIx| is_unready(c, rsc, node, active);
     // With `minimal`, as few nodes as possible are used: neither load nor the current node counts.
     let balances = c.options.placement != Placement::Minimal;
     let sorted = merge_sort::sort_by(nodes.to_vec(), &mut |a, b| {

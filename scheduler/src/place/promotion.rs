@@ -12,7 +12,7 @@ use crate::{
     place::{
         assign,
         colocation::{self, Select},
-        instances, pauses,
+        instances, pauses, readiness,
     },
     value::{
         names::base_name,
@@ -343,6 +343,10 @@ fn before(c: &mut Cluster, a: RscIx, b: RscIx) -> bool {
         [a, b].map(|it| home.is_some_and(|home| colocation::location(c, it) == Some(*home)));
     if x != y {
         return x;
+    }
+    let [x, y] = [a, b].map(|it| readiness::delays_promotion(c, it));
+    if x != y {
+        return y;
     }
     instances::compare(c, a, b).is_lt()
 }

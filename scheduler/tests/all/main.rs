@@ -21,6 +21,7 @@ mod options;
 mod properties;
 mod purged;
 mod reach;
+mod readiness;
 mod recorded;
 mod recoveries;
 mod retries;
