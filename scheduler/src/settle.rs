@@ -13,14 +13,17 @@ use crate::{
         ordering::{actions_for, find_actions, order_actions, task_end},
     },
     model::{ActIx, Cluster, End, Ordering, Relation, Role, RscIx, Task, ar},
+    place::routes,
     settle::update::Updater,
 };
 
 /// Applies all orderings: first the edges, then their consequences.
 pub(crate) fn apply_all(c: &mut Cluster) {
     let mut all = std::mem::take(&mut c.orderings);
-    for ordering in &all {
-        apply_one(c, ordering);
+    for (at, ordering) in all.iter().enumerate() {
+        let is_configured = at < c.configured_orderings;
+        let spared = is_configured.then(|| routes::without_restart(c, ordering));
+        apply_one(c, spared.flatten().as_ref().unwrap_or(ordering));
     }
     let mut extras = Vec::new();
     let migratable = c.rscs.iter().any(|r| r.traits.migratable);

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     ledger::{ordering::order_tasks, scores::add_node_score},
-    model::{Cluster, Kind, NodeIx, Role, RscIx, Task, ar},
+    model::{Cluster, Kind, NodeIx, Ordering, Role, RscIx, Task, ar},
     place::{colocation, repeated_failures},
     value::score::INFINITY,
 };
@@ -85,6 +85,27 @@ pub(super) fn apply(c: &mut Cluster, rsc: RscIx) {
     if let Some(node) = c.traffic.get(&rsc).copied().filter(is_open) {
         add_node_score(c, rsc, Some(node), SCORE, CAUSE);
     }
+}
+
+/// Returns a weaker form of an ordering that would restart a route which stays on its node. Such a restart switches nothing, and the
+/// server would have to wait for the route's monitor, which may be waiting for the provider.
+pub(crate) fn without_restart(c: &Cluster, ordering: &Ordering) -> Option<Ordering> {
+    let stays = |rsc: RscIx| {
+        let r = &c.rscs[rsc];
+        c.routes.contains_key(&rsc)
+            && r.assigned.is_some_and(|node| r.running_on == [node])
+            && r.partial_target.is_none()
+            && r.dangling_migrations.is_empty()
+    };
+    let implied = match (ordering.first.task, ordering.then.task) {
+        (_, Task::Start) if ordering.then.rsc.is_some_and(stays) => ar::FIRST_IMPLIES_THEN,
+        (Task::Stop, _) if ordering.first.rsc.is_some_and(stays) => ar::THEN_IMPLIES_FIRST,
+        _ => return None,
+    };
+    Some(Ordering {
+        flags: ordering.flags & !implied,
+        ..ordering.clone()
+    })
 }
 
 fn is_followed(c: &Cluster, rsc: RscIx) -> bool {

@@ -321,3 +321,18 @@ fn any_server_on_every_node_can_have_a_check() {
     place.expect("service set all --no-check", 0, "");
     assert!(!place.cib().contains("all-check"));
 }
+
+/// The route's stop would have to wait for a monitor that waits for Hetzner's API.
+#[test]
+fn a_server_is_restarted_in_place_without_its_route() {
+    for rest in ["--unit nginx", "--unit nginx --clone"] {
+        let place = with_devices(&["robot"]);
+        place.expect(&format!("{ADD} {rest}"), 0, "");
+        leads_to(&place, "site-route", "alpha");
+        place.settle();
+        let crash = "crm_simulate -x cib.xml -S -i site-server_monitor_10000@alpha=7";
+        let run = place.expect(crash, 0, "site-server start on alpha");
+        let run = Vec::from_iter(run.split_whitespace()).join(" ");
+        assert!(!run.contains("site-route stop"), "{run}");
+    }
+}
