@@ -6,7 +6,7 @@
 use crate::{
     actual_events::{ActualEvent, Place},
     clients::Purpose,
-    host::Power,
+    host::{Host, Power},
     wanted::{CONNECTS, Kind, RELOADS},
     world::{Event, World},
 };
@@ -120,6 +120,7 @@ impl World<'_> {
             _ => return,
         };
         let (resource, _) = service(action);
+        let value = value.filter(|_| !self.knows_its_copy_is_empty(node, &resource));
         if self.keeping(&resource).is_some() {
             self.set_score(node, &resource, &action.operation);
         } else if self.is_database(&resource) {
@@ -130,6 +131,18 @@ impl World<'_> {
             );
             self.ask_at(node, request, Purpose::Agent);
         }
+    }
+
+    /// Whether this is one of our own databases, and its copy on `node` lacks the data that a running copy on another node has. Our
+    /// agents compare their copies, and give such a copy no promotion score.
+    fn knows_its_copy_is_empty(&self, node: usize, resource: &str) -> bool {
+        let has_data = |host: &Host| {
+            let mut active = host.active.iter();
+            active.any(|((id, _), copy)| id == resource && copy.full)
+        };
+        crate::slow::OUR_DATABASES.contains(&resource)
+            && !has_data(&self.hosts[node])
+            && self.hosts.iter().any(has_data)
     }
 
     fn is_database(&self, resource: &str) -> bool {
