@@ -97,3 +97,27 @@ fn a_void_order_that_comes_late_is_never_begun() {
     let next = ("next".to_owned(), "start".to_owned());
     assert_eq!(stage.ran, [next]);
 }
+
+#[test]
+fn a_newcomer_gets_no_vote_that_would_cost_the_coordinator_its_quorum() {
+    let mut stage = Stage::pair();
+    stage.heard.remove("b");
+    stage.apply(Entry::MemberRemoved { node: "b".into() });
+    stage.tell(Input::RaftMembers {
+        voters: vec![[1].into()],
+        learners: [].into(),
+    });
+    stage.pass(2_000);
+
+    stage.heard.insert("d");
+    stage.deaf.insert("d");
+    stage.apply(Entry::MemberAdded(stage::member("d", 4)));
+    stage.pass(1_000);
+    assert_eq!(stage.voters.last(), Some(&[1].into()));
+    assert_eq!(stage.learners, [4].into());
+
+    stage.deaf.clear();
+    stage.pass(2_000);
+    assert_eq!(stage.voters.last(), Some(&[1, 4].into()));
+    assert!(stage.handed_to.is_empty());
+}

@@ -72,7 +72,7 @@ impl Voters {
         out: &mut Outbox,
     ) {
         self.note_cuts(facts, out);
-        let voters = self.wanted(facts, power);
+        let voters = postpone_newcomers(facts, self.wanted(facts, power));
         // A change counts as soon as it is in the log. If the new voters cannot commit it, nothing can be undone either.
         let can_end =
             facts.raft.is_settled(&voters) || Majority::holds(&voters, |id| is_heard(facts, *id));
@@ -311,6 +311,20 @@ impl Voters {
             .identity_of(name)
             .is_some_and(|i| i.life.number > ended);
         active || (facts.is_present(name) && alive && !facts.is_leaving(name))
+    }
+}
+
+/// Returns the present voters instead of the `wanted` ones, if the coordinator would lose its quorum by giving a vote to a member that
+/// has not acknowledged its heartbeats yet. That member meanwhile follows the log as a learner.
+fn postpone_newcomers(facts: &Facts, wanted: BTreeSet<RaftId>) -> BTreeSet<RaftId> {
+    let has_newcomer = wanted.iter().any(|id| !facts.raft.may_vote(*id));
+    let names = wanted.iter().filter_map(|id| facts.state.name_of(*id));
+    let until = |term| (facts.membership).quorum_until(facts.ms(), term, wanted.len(), names);
+    match &facts.raft.voters[..] {
+        [present] if has_newcomer && facts.leads.and_then(until) <= Some(facts.ms()) => {
+            present.clone()
+        }
+        _ => wanted,
     }
 }
 
