@@ -87,17 +87,25 @@ pub(super) fn apply(c: &mut Cluster, rsc: RscIx) {
     }
 }
 
+/// The node of a followed route that runs or is starting there, and is to stay there.
+pub(crate) fn stays_on(c: &Cluster, rsc: RscIx) -> Option<NodeIx> {
+    let r = &c.rscs[rsc];
+    r.assigned.filter(|node| {
+        c.routes.contains_key(&rsc)
+            && r.running_on == [*node]
+            && r.partial_target.is_none()
+            && r.dangling_migrations.is_empty()
+    })
+}
+
 /// Returns a weaker form of an ordering that would restart a route which stays on its node. Such a restart switches nothing, and the
 /// server would have to wait for the route's monitor, which may be waiting for the provider.
 pub(crate) fn without_restart(c: &Cluster, ordering: &Ordering) -> Option<Ordering> {
-    let stays = |rsc: RscIx| {
-        let r = &c.rscs[rsc];
-        c.routes.contains_key(&rsc)
-            && r.assigned.is_some_and(|node| r.running_on == [node])
-            && r.partial_target.is_none()
-            && r.dangling_migrations.is_empty()
-    };
+    let stays = |rsc: RscIx| stays_on(c, rsc).is_some();
+    let is_recovered = |rsc: RscIx| stays(rsc) && c.rscs[rsc].has_failed();
     let implied = match (ordering.first.task, ordering.then.task) {
+        // A route counts as failed until its next start has ended, so its stop would make the server wait for that start.
+        (Task::Stop, Task::Stop) if ordering.first.rsc.is_some_and(is_recovered) => ordering.flags,
         (_, Task::Start) if ordering.then.rsc.is_some_and(stays) => ar::FIRST_IMPLIES_THEN,
         (Task::Stop, _) if ordering.first.rsc.is_some_and(stays) => ar::THEN_IMPLIES_FIRST,
         _ => return None,

@@ -68,6 +68,8 @@ pub struct Relations {
     alternative_starts: BTreeSet<u32>,
     /// The second family is ordered after the first by such a set, and another resource of that set already runs.
     pub(super) spare_alternatives: BTreeSet<(Family, Family)>,
+    /// The followed routes that stay on their nodes, each with that node.
+    staying_routes: BTreeMap<Name, Name>,
     /// The second family waits for all operations of the first.
     followers: BTreeSet<(Family, Family)>,
     /// The second family waits for the operations of the first on the nodes where it changes itself.
@@ -164,6 +166,13 @@ impl Relations {
     #[must_use]
     pub fn can_be_overtaken(&self, id: u32) -> bool {
         self.is_replica_stop(id) || self.alternative_starts.contains(&id)
+    }
+
+    /// Whether a resource is a followed route that stays on this node.
+    pub(super) fn is_staying_route(&self, name: &str, node: &str) -> bool {
+        self.staying_routes
+            .get(name)
+            .is_some_and(|it| **it == *node)
     }
 
     /// Whether a family is a clone whose instances do not wait for each other.

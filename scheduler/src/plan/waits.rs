@@ -370,8 +370,12 @@ impl<'a> Search<'a> {
                 }
             ) && pair.is_some_and(|it| self.relations.spare_alternatives.contains(&it))
         };
+        // The provider may take minutes to switch a route to this node. A restart of the server here does not disturb that switch.
+        let is_route_start = work.changes().eq([(Change::Start, &*work.node)])
+            && self.relations.is_staying_route(name, &work.node);
         let ties = ties
             .filter(|tie| !is_spare_alternative(tie))
+            .filter(|tie| !(is_route_start && tie.kind.only_relies_on_other()))
             .filter(holds_up);
         ties.filter_map(|tie| self.relations.family_of(&tie.other))
             .collect()

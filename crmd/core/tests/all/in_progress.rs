@@ -556,3 +556,47 @@ fn a_new_coordinator_stops_but_starts_nothing_while_a_lost_node_cannot_be_fenced
         })
     );
 }
+
+/// `web` on b, and its followed route, whose start is going to take long.
+fn with_starting_route() -> Cores {
+    let followed = pairs(
+        "route",
+        "meta_attributes",
+        &[(cib::routes::FOLLOWED, "true")],
+    );
+    let needs = r#"<rsc_order id="order" first="web" then="route"/>
+        <rsc_colocation id="with" rsc="route" with-rsc="web" score="INFINITY"/>"#;
+    let route = primitive_with("route", &followed);
+    let mut cluster = cluster(&[(primitive("web"), "b"), (route, "")], needs);
+    cluster.takes("route", "start", SLOW_MS);
+    cluster.crash_on("route", "b");
+    cluster.pass(5_000);
+    assert_eq!(cluster.calls, ["stop route b", "start route b"]);
+    cluster.calls.clear();
+    cluster
+}
+
+#[test]
+fn a_server_is_restarted_in_place_while_its_route_is_being_switched() {
+    let mut cluster = with_starting_route();
+    cluster.crash_on("web", "b");
+    cluster.pass(6_000);
+    assert_eq!(cluster.calls, ["stop web b", "start web b"]);
+    cluster.pass(SLOW_MS);
+    assert_eq!(cluster.calls_of("route"), [""; 0]);
+}
+
+#[test]
+fn a_server_that_leaves_its_node_waits_for_the_switch_of_its_route() {
+    for is_moved in [false, true] {
+        let mut cluster = with_starting_route();
+        match is_moved {
+            true => set_attribute(&mut cluster, "b", "standby", "on"),
+            false => set_role(&mut cluster, "web", "Stopped"),
+        }
+        cluster.pass(SLOW_MS / 2);
+        assert_eq!(cluster.calls, [""; 0]);
+        cluster.pass(SLOW_MS);
+        assert_eq!(cluster.calls[..2], ["stop route b", "stop web b"]);
+    }
+}

@@ -11,6 +11,7 @@ use super::{
 use crate::{
     ledger::families::Families,
     model::{Act, ActIx, Cluster, Kind, NodeIx, Role, RscIx, Table, Task},
+    place::routes,
     plan::produce::number,
     value::names::base_name,
 };
@@ -131,7 +132,7 @@ fn family_of_act(
     }
 }
 
-/// Adds where each primitive is to run, which families are down, and where clones stay.
+/// Adds where each primitive is to run, which families are down, and where clones and routes stay.
 fn add_states(c: &Cluster, index: &Index, relations: &mut Relations) {
     let (mut wanted, mut served, mut unsteady) = (Vec::new(), BTreeSet::new(), Vec::new());
     for (rsc, r) in c.rscs.indexed().filter(|(_, r)| r.kind == Kind::Primitive) {
@@ -151,6 +152,10 @@ fn add_states(c: &Cluster, index: &Index, relations: &mut Relations) {
                     (stops || r.has_failed() || r.due.start_pending).then_some((family, node)),
                 );
             }
+        }
+        if let Some(node) = routes::stays_on(c, rsc) {
+            let node = index.nodes[node].clone();
+            relations.staying_routes.insert(name.clone(), node);
         }
         if let Some(node) = r.assigned.filter(|_| r.next_role > Role::Stopped)
             && let Some(resource) = relations.resources.get_mut(name)

@@ -169,6 +169,18 @@ impl TieKind {
         }
     }
 
+    /// Whether this resource needs the other one, and no ordering of the kind `Serialize` keeps their operations apart.
+    pub(crate) fn only_relies_on_other(self) -> bool {
+        let is_serialized = matches!(
+            self,
+            Self::Leader {
+                strength: Strength::Serialize,
+                ..
+            }
+        );
+        !self.is_needed() && !is_serialized
+    }
+
     /// Whether the other resource needs this one. If not, this one needs the other; rivals are both.
     pub(super) fn is_needed(self) -> bool {
         match self {
