@@ -102,6 +102,7 @@ enum Benchmark {
     /// The time to fail over in a pair, beside Debian's Pacemaker with the same head start for the node that serves.
     Pair,
     /// The time to recover or move a service beside another one's start, stop or probe of 60 s, beside Debian's Pacemaker.
+    /// Also the time to recover an instance of a clone while another one starts or stops.
     Busy,
     /// The time without an answer from HAProxy behind an address, in six faults of a pair, beside Debian's keepalived.
     Keepalived,

@@ -4,8 +4,10 @@
 //! Neither runs on the coordinator. A time ends when the service starts, and begins with the loss of power, with the monitor that finds
 //! the crash, or with the command that moves it.
 
+mod instances;
+
 use super::{CALM, Cluster, Contender, LIMIT, NODES, configuration, program, summary, wait};
-use crate::beside::{now_ms, sequence::Item};
+use crate::beside::{now_ms, sequence::Item, side::Side};
 use std::{
     env, fs,
     path::Path,
@@ -68,8 +70,18 @@ const ROWS: [(&str, Event, bool); 6] = [
     ("move, shared", Event::Move, true),
 ];
 
-/// Prints the rows whose names contain `only`. Pacemaker has a lab for each column, because it waits for the whole minute.
+/// Prints the rows of both tables whose names contain `only`.
 pub(crate) fn busy(runs: u32, only: &str) -> ExitCode {
+    let codes = [print_table(runs, only), instances::print_table(runs, only)];
+    let failure = codes.into_iter().find(|it| *it != ExitCode::SUCCESS);
+    failure.unwrap_or(ExitCode::SUCCESS)
+}
+
+/// Prints the first table. Pacemaker has a lab for each column, because it waits for the whole minute.
+fn print_table(runs: u32, only: &str) -> ExitCode {
+    if !ROWS.iter().any(|it| it.0.contains(only)) {
+        return ExitCode::SUCCESS;
+    }
     let Some(program) = program() else {
         return ExitCode::FAILURE;
     };
@@ -101,6 +113,7 @@ pub(crate) fn busy(runs: u32, only: &str) -> ExitCode {
             println!("| {title} | {name} | {} |", cells.join(" | "));
         }
     }
+    println!();
     code
 }
 
@@ -125,13 +138,19 @@ fn cells(
     Ok(times_ms.into_iter().map(summary).collect())
 }
 
+/// Returns the three nodes, with the coordinator first.
+fn coordinator_and_others(side: &Side) -> Result<[&'static str; 3], String> {
+    let said = side.run(NODES[0], "crmadmin -D").text;
+    let (leads, others): (Vec<_>, Vec<_>) = NODES.into_iter().partition(|it| said.contains(it));
+    match (&*leads, &*others) {
+        (&[coordinator], &[one, other]) => Ok([coordinator, one, other]),
+        _ => Err(format!("no coordinator: {said}")),
+    }
+}
+
 impl Cluster {
     fn time_beside(&self, row: Row, neighbour: Option<&str>) -> Result<u64, String> {
-        let said = self.side.run(NODES[0], "crmadmin -D").text;
-        let (leads, others): (Vec<_>, Vec<_>) = NODES.into_iter().partition(|it| said.contains(it));
-        let (&[coordinator], &[one, other]) = (&*leads, &*others) else {
-            return Err(format!("no coordinator: {said}"));
-        };
+        let [coordinator, one, other] = coordinator_and_others(&self.side)?;
         let load = |service, is_slow_started| {
             let mut items = site(service, other, is_slow_started);
             if row.is_shared {
@@ -159,7 +178,7 @@ impl Cluster {
         sleep(Duration::from_millis(500));
         let time_ms = match row.event {
             Event::PowerLoss => self.failover_ms("off --keep", "fence-request")?,
-            Event::Crash => self.crash_ms(one)?,
+            Event::Crash => self.crash_ms(one, "stamp")?,
             Event::Move => self.move_ms(coordinator)?,
         };
         // The operation may have removed it.
@@ -174,9 +193,10 @@ impl Cluster {
         Ok(time_ms)
     }
 
-    fn crash_ms(&self, node: &str) -> Result<u64, String> {
+    /// Removes the file by which a resource counts as running on a node.
+    fn crash_ms(&self, node: &str, file: &str) -> Result<u64, String> {
         let (known, missed) = (self.stamps().len(), self.side.exchange_dir().join("missed"));
-        let state = self.side.run_of(node).join("stamp");
+        let state = self.side.run_of(node).join(file);
         let crashed = fs::write(&missed, "").and_then(|()| fs::remove_file(&state));
         crashed.map_err(|e| format!("{}: {e}", state.display()))?;
         let started_ms = self.next_start_ms(known)?;
