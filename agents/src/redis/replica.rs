@@ -287,11 +287,11 @@ impl Instance<'_> {
 
     /// Whether every other copy that will say how much it has has said it.
     fn has_heard_all(&mut self) -> Result<bool, String> {
-        let ended = &self.named("stop") - &self.named("start");
+        let lists = ["active", "stop", "start"].map(|list| self.named(list));
         let cluster = self.cluster()?;
         let mut others = cluster.reports();
         others.retain(|node, it| {
-            *node != cluster.me && !ended.contains(node) && it.state.is_current()
+            *node != cluster.me && will_report(node, &lists) && it.state.is_current()
         });
         Ok(others.values().all(|it| Hints::of(it).is_none()))
     }
@@ -393,5 +393,31 @@ impl Instance<'_> {
                 .extend((node.kind != NodeKind::Member).then(|| node.name.clone()));
         }
         Ok(())
+    }
+}
+
+/// Whether the copy on a node is going to report again, according to the lists of a notification. A replica whose stop began earlier is
+/// in none of the lists, and its last report stays until that stop has ended. Without any list, every copy may report.
+fn will_report(node: &str, [active, stopping, starting]: &[Nodes; 3]) -> bool {
+    let runs = active.is_empty() || active.contains(node);
+    starting.contains(node) || runs && !stopping.contains(node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reporters(lists: [&str; 3]) -> Vec<&'static str> {
+        let lists = lists.map(|it| it.split_whitespace().map(str::to_owned).collect());
+        let all = ["a", "b", "c"].into_iter();
+        all.filter(|node| will_report(node, &lists)).collect()
+    }
+
+    #[test]
+    fn a_promotion_awaits_no_report_from_a_replica_that_is_being_stopped() {
+        assert_eq!(reporters(["a b", "a", ""]), ["b"]);
+        assert_eq!(reporters(["a b c", "a", ""]), ["b", "c"]);
+        assert_eq!(reporters(["a b", "a", "a c"]), ["a", "b", "c"]);
+        assert_eq!(reporters(["", "", ""]), ["a", "b", "c"]);
     }
 }
