@@ -108,6 +108,8 @@ pub(super) struct Monitor {
     /// The action starts a recurring monitor on a full member. A probe may be ordered after other resources, and an action on a remote
     /// node needs that node's connection.
     pub(super) needs_no_other_resource: bool,
+    /// The instance gets notifications, and the last thing that it did was to start.
+    pub(super) follows_start: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -403,7 +403,7 @@ impl<'a> Search<'a> {
         let waits = |id: &u32| {
             !relations.monitor(*id).is_some_and(|monitor| {
                 match relations.family_of_action(*id) == own {
-                    true => work.lets_own_clone_monitor(&monitor.node),
+                    true => work.lets_own_clone_monitor(monitor),
                     false => {
                         monitor.needs_no_other_resource
                             && work.lets_other_clone_monitor(&monitor.node)

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use cib::Element;
+
 use super::{
     Monitor, Relations,
     finding::{Index, is_probe},
@@ -14,6 +16,7 @@ use crate::{
     act::stopping_replicas,
     model::{ActIx, Cluster, Kind, NodeIx, NodeKind, RscIx, Task},
     plan::produce::number,
+    value::names::base_name,
 };
 
 /// A start or a stop of a primitive in a clone.
@@ -59,7 +62,8 @@ fn in_graph<'c>(c: &'c Cluster, rsc: RscIx, task: Task) -> impl Iterator<Item = 
     actions.filter(|act| c.acts[*act].in_graph)
 }
 
-/// Notes the clone's monitors and probes. The monitor of an instance that does not change is freed from the clone's notifications.
+/// Notes the clone's monitors and probes. The monitor of an instance that does not change is freed from the clone's notifications,
+/// unless it is the first one after that instance's start.
 fn add_monitors(c: &Cluster, index: &Index, relations: &mut Relations, clone: RscIx) {
     for instance in c.rscs[clone].children.iter().copied() {
         let primitives = c.primitives(instance);
@@ -75,9 +79,12 @@ fn add_monitors(c: &Cluster, index: &Index, relations: &mut Relations, clone: Rs
             let monitor = Monitor {
                 node: index.nodes[node].clone(),
                 needs_no_other_resource: !is_probe(a) && c.nodes[node].kind == NodeKind::Member,
+                follows_start: c.rscs[clone].traits.notify
+                    && a.rsc.is_some_and(|it| was_started_last(c, it, node)),
             };
+            let is_freed = is_steady && !is_probe(a) && !monitor.follows_start;
             relations.monitors.insert(number(act), monitor);
-            if is_steady && !is_probe(a) {
+            if is_freed {
                 let inputs = a.before.iter().map(|link| link.other);
                 let of_clone = inputs.filter(|input| c.acts[*input].rsc == Some(clone));
                 let edges = of_clone.map(|input| (number(input), number(act)));
@@ -85,6 +92,21 @@ fn add_monitors(c: &Cluster, index: &Index, relations: &mut Relations, clone: Rs
             }
         }
     }
+}
+
+/// Whether the last operation in a primitive's history on a node, apart from recurring monitors, is a start.
+fn was_started_last(c: &Cluster, primitive: RscIx, node: NodeIx) -> bool {
+    let status = c.cib.child("status").into_iter();
+    let states = status.flat_map(|it| it.children_named("node_state"));
+    let states = states.filter(|it| it.attr("uname") == Some(&c.nodes[node].name));
+    let lists = states.filter_map(|it| it.child("lrm")?.child("lrm_resources"));
+    let name = base_name(&c.rscs[primitive].id);
+    let histories = lists.flat_map(Element::children);
+    let histories = histories.filter(|it| it.id().map(base_name) == Some(name));
+    histories.flat_map(Element::children).any(|entry| {
+        entry.id().is_some_and(|id| id.ends_with("_last_0"))
+            && entry.attr("operation") == Some(Task::Start.text())
+    })
 }
 
 fn add_replica_stops(c: &Cluster, index: &Index, relations: &mut Relations, clone: RscIx) {

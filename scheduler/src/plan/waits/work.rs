@@ -4,7 +4,7 @@ use cib::Element;
 
 use crate::{
     model::{Task, graph::Action},
-    plan::relations::ties::Change,
+    plan::relations::{Monitor, ties::Change},
     value::names::base_name,
 };
 
@@ -125,12 +125,15 @@ impl Work {
         changes.into_iter().flatten().zip(self.nodes())
     }
 
-    /// Whether the instance of this work's clone on `node` can be monitored or probed before this work has ended.
-    pub(super) fn lets_own_clone_monitor(&self, node: &str) -> bool {
+    /// Whether an instance of this work's clone can be monitored or probed before this work has ended. Agents expect the notifications
+    /// of a start, and of the promotion that follows it, before the first monitor after that start.
+    pub(super) fn lets_own_clone_monitor(&self, monitor: &Monitor) -> bool {
+        let is_elsewhere = *self.node != *monitor.node;
+        let awaits_this = monitor.follows_start && !self.is_planned_notification_of_stop();
         match Task::parse(&self.operation) {
             Task::MigrateTo | Task::MigrateFrom => false,
-            Task::Notify if self.stage == Stage::Planned => true,
-            _ => self.node != node,
+            Task::Notify if self.stage == Stage::Planned => is_elsewhere || !awaits_this,
+            _ => is_elsewhere,
         }
     }
 
@@ -159,4 +162,27 @@ pub(super) fn nodes_of(action: &Action) -> impl Iterator<Item = &str> {
     let ends = ["CRM_meta_migrate_source", "CRM_meta_migrate_target"].into_iter();
     let ends = ends.filter_map(|name| action.attributes.get(name));
     action.node.iter().chain(ends).map(String::as_str)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_first_monitor_waits_for_the_notifications_of_its_start_and_of_a_promotion() {
+        let goes_ahead = |follows_start, node, announced| {
+            let monitor = Monitor {
+                node: "a".into(),
+                needs_no_other_resource: true,
+                follows_start,
+            };
+            Work::notification("db", node, Some(announced), Stage::Planned)
+                .lets_own_clone_monitor(&monitor)
+        };
+        assert!(!goes_ahead(true, "a", "start"));
+        assert!(!goes_ahead(true, "a", "promote"));
+        assert!(goes_ahead(false, "a", "start"));
+        assert!(goes_ahead(true, "b", "start"));
+        assert!(goes_ahead(true, "a", "stop"));
+    }
 }
