@@ -1,16 +1,14 @@
 //! `systole compare`: finds what the resources need and is missing or different on some node, before a failover does.
 
-pub(crate) mod adoption;
 mod boot;
-mod databases;
-mod durability;
+pub(crate) mod durability;
 pub(crate) mod findings;
-mod instances;
-mod inventory;
+pub(crate) mod inventory;
 pub(crate) mod legacy;
 pub(crate) mod listening;
-mod machine;
-mod rivals;
+pub(crate) mod machine;
+pub(crate) mod need;
+pub(crate) mod rivals;
 mod schedule;
 pub(crate) mod survey;
 mod switch_over;
@@ -22,19 +20,6 @@ use serde_json::json;
 use std::{ffi::OsString, process::ExitCode};
 
 const NAME: &str = "systole compare";
-
-/// Returns what speaks against these values of PostgreSQL's settings: first what ends the replication, then what may lose data.
-pub(crate) fn against_postgresql(setting: impl Fn(&str) -> Option<String>) -> [Vec<String>; 2] {
-    let remarks = [
-        durability::postgresql_replication(&setting),
-        durability::postgresql(&setting),
-    ];
-    remarks.map(|all| {
-        all.into_iter()
-            .map(|it| it.what.replacen(" has ", " would have ", 1))
-            .collect()
-    })
-}
 
 /// Show what differs between the nodes and would fail at a failover: agents, packages, units, configuration files.
 ///

@@ -52,6 +52,12 @@ pub(crate) fn keeps_apart(constraint: &Element) -> bool {
             .is_some_and(|score| score.starts_with('-'))
 }
 
+/// The agent of a primitive, as `class:provider:type` or `class:type`.
+pub(crate) fn agent(primitive: &Element) -> String {
+    let parts = ["class", "provider", "type"].map(|name| primitive.attr(name));
+    Vec::from_iter(parts.into_iter().flatten()).join(":")
+}
+
 /// Splits `class:provider:type` or `class:type`.
 pub(crate) fn agent_parts(agent: &str) -> (&str, Option<&str>, &str) {
     let (class, rest) = agent.split_once(':').unwrap_or_default();

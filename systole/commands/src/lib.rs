@@ -11,6 +11,7 @@ pub mod cluster;
 pub mod compare;
 pub mod config;
 mod configuration;
+mod database;
 pub mod drill;
 mod failures;
 pub mod fence;

@@ -1,7 +1,7 @@
 //! Stops resources, and removes them, what refers to them, and what their agents have stored in the cluster.
 
 use crate::{
-    configuration as config,
+    configuration as config, database,
     parts::{self, IDLE_LOOKS},
     progress::Progress,
     scope::Scope,
@@ -24,26 +24,13 @@ use std::{
 /// How long to wait for resources to stop, unless the user says otherwise.
 pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 
-/// The ends of the names of attributes that agents keep for a resource, by the type of the agent. The property in which Redis's
-/// agent keeps the last primary is not among them: the data stays, and nothing else says which copy is the newest.
-const KEPT_BY_AGENTS: [(&str, &[&str]); 5] = [
+/// The ends of the names of attributes that agents keep for a resource, by the type of the agent. Databases describe their own.
+const KEPT_BY_AGENTS: [(&str, &[&str]); 2] = [
     (
         "hetzner-failover-ip",
         &[cib::routes::RECORD, cib::routes::SHORTAGE],
     ),
     ("check", &[ocf_agents::check::FAILED]),
-    ("postgresql", &[ocf_agents::postgresql::RECORD]),
-    ("redis", &[ocf_agents::postgresql::RECORD]),
-    (
-        "pgsql",
-        &[
-            "-status",
-            "-data-status",
-            "-xlog-loc",
-            "-master-baseline",
-            "-receiver-status",
-        ],
-    ),
 ];
 
 /// Stops and removes resources that are not part of another.
@@ -105,6 +92,8 @@ fn kept_by_agent(primitive: &Element) -> impl Iterator<Item = String> {
     let kept = KEPT_BY_AGENTS.iter();
     let kept = kept.filter(move |(agent, _)| kind == Some(agent));
     let names = kept.flat_map(|(_, ends)| ends.iter());
+    let database = database::run_by(&config::agent(primitive)).zip(kind);
+    let names = names.chain(database.into_iter().flat_map(|(it, kind)| it.kept_by(kind)));
     let names = names.map(move |end| format!("{id}{end}"));
     names.chain([format!("master-{id}")])
 }

@@ -1,7 +1,8 @@
 //! Warns if systemd would start a unit at boot, outside the cluster's control. The cause can be that the unit is enabled, that a systemd
 //! generator links it to a target, that a socket activates it, or that another unit depends on it.
 
-use super::{instances, inventory::Remark, machine::Unit};
+use super::{inventory::Remark, machine::Unit};
+use crate::database;
 
 /// The standard systemd targets of a boot, separated by spaces. A unit that one of them depends on is assumed to start at every boot.
 const BOOT_TARGETS: &str =
@@ -93,10 +94,12 @@ fn warning_if_started_at_boot(
              ConditionPathExists=/run/systemd/system/{}.d/{CLUSTER_DROP_IN_NAME}",
             if group.is_empty() { unit.id() } else { group }
         ),
-        Owner::Package => match instances::postgresql_start_conf_path(name) {
-            Some(file) => format!("echo manual >{file}; systemctl daemon-reload"),
-            None => format!("take {name} out of the dependencies of {puller}"),
-        },
+        Owner::Package => {
+            let special = database::ALL
+                .iter()
+                .find_map(|it| it.keep_from_starting(name));
+            special.unwrap_or_else(|| format!("take {name} out of the dependencies of {puller}"))
+        }
     };
     Some(remark(format!(" because {puller} pulls it in"), next))
 }

@@ -4,112 +4,13 @@
 
 use super::inventory::Remark;
 use cib::Element;
-use ocf_agents::redis::Persistence;
 
-/// A snapshot without keys has only a few fields about the server, and is shorter than this.
-const EMPTY_SNAPSHOT_BYTES: usize = 256;
-
-pub(super) fn warning(what: impl Into<String>, next: impl Into<String>) -> Remark {
+pub(crate) fn warning(what: impl Into<String>, next: impl Into<String>) -> Remark {
     Remark {
         fails: false,
         what: what.into(),
         next: next.into(),
     }
-}
-
-/// Judges how Redis is set up to write to its disk.
-pub(super) fn redis(persistence: &Persistence) -> Vec<Remark> {
-    let remarks = [redis_in_memory(persistence), redis_unflushed(persistence)];
-    remarks.into_iter().flatten().collect()
-}
-
-/// Some packages of Valkey have `dir ./`, and leave the folder to their unit. The agent starts the server in the folder of its socket.
-fn redis_in_memory(persistence: &Persistence) -> Option<Remark> {
-    let folder = persistence.folder.display().to_string();
-    let name = folder.trim_end_matches('/').strip_prefix("/run/redis")?;
-    (!name.contains('/')).then(|| Remark {
-        fails: persistence.is_logged,
-        what: format!("Redis would keep its data in {folder}, which a boot empties"),
-        next: format!(
-            "put the absolute path of its data into {}, such as 'dir /var/lib/valkey'",
-            persistence.config.display()
-        ),
-    })
-}
-
-fn redis_unflushed(persistence: &Persistence) -> Option<Remark> {
-    let lost = match (persistence.is_logged, persistence.is_flushed) {
-        (true, true) => return None,
-        (true, false) => "a blackout loses the last writes to Redis",
-        (false, _) => {
-            "a blackout, or a crash while no replica runs, loses all writes to Redis since its last snapshot"
-        }
-    };
-    let next = format!(
-        "unless it is only a cache, put 'appendonly yes' and 'appendfsync always' into {}, and restart the service if it runs",
-        persistence.config.display()
-    );
-    Some(warning(lost, next))
-}
-
-/// Whether a data file of Redis that begins like this holds any key. Even a server that was never used leaves a snapshot.
-pub(super) fn has_keys(beginning: &[u8]) -> bool {
-    // In a snapshot, the keys of a database follow the codes for "select database" and for its size.
-    let selects = |codes: &[u8]| matches!(codes, [0xFE, _, 0xFB]);
-    match (beginning.strip_prefix(b"REDIS")).or(beginning.strip_prefix(b"VALKEY")) {
-        Some(snapshot) => snapshot.len() > EMPTY_SNAPSHOT_BYTES || snapshot.windows(3).any(selects),
-        // The manifest of the append-only files only lists them.
-        None => !beginning.is_empty() && !beginning.starts_with(b"file "),
-    }
-}
-
-/// Judges PostgreSQL's configuration. `setting` returns the value that the server would use.
-pub(super) fn postgresql(setting: impl Fn(&str) -> Option<String>) -> Vec<Remark> {
-    let (damage, failover) = (
-        "a blackout can damage the database",
-        "a failover loses the last commits",
-    );
-    let unsafe_values = [
-        ("fsync", "off", damage),
-        ("full_page_writes", "off", damage),
-        ("synchronous_commit", "off", failover),
-        ("synchronous_commit", "local", failover),
-        (
-            "synchronous_commit",
-            "remote_write",
-            "a blackout can lose the last commits",
-        ),
-    ];
-    let found = unsafe_values
-        .into_iter()
-        .filter(|(name, value, _)| setting(name).as_deref() == Some(value));
-    found
-        .map(|(name, value, effect)| {
-            warning(
-                format!("PostgreSQL has {name} = {value}, so {effect}"),
-                format!("set {name} = on"),
-            )
-        })
-        .collect()
-}
-
-/// Finds the settings with which no standby can follow PostgreSQL.
-pub(super) fn postgresql_replication(setting: impl Fn(&str) -> Option<String>) -> Vec<Remark> {
-    let useless_values = [
-        ("listen_addresses", "localhost", "'*'"),
-        ("wal_level", "minimal", "replica"),
-        ("max_wal_senders", "0", "10"),
-        ("max_replication_slots", "0", "10"),
-    ];
-    let found = useless_values
-        .into_iter()
-        .filter(|(name, value, _)| setting(name).as_deref() == Some(value));
-    let remarks = found.map(|(name, value, better)| Remark {
-        fails: true,
-        what: format!("PostgreSQL has {name} = {value}, so no standby can follow it"),
-        next: format!("set {name} = {better} in postgresql.conf"),
-    });
-    remarks.collect()
 }
 
 /// Judges a resource in the output of `drbdadm dump`. What it does not set comes from the common section.
@@ -203,55 +104,6 @@ mod tests {
             .into_iter()
             .map(|remark| remark.what + "\n")
             .collect()
-    }
-
-    #[test]
-    fn redis_must_write_each_command_to_its_disk() {
-        let with = |text: &str| {
-            let file = tempfile::NamedTempFile::new().unwrap();
-            std::fs::write(&file, text).unwrap();
-            let config = file.path().display().to_string();
-            let parameters = [("config", &*config), ("user", "nobody at all")];
-            let parameters = parameters.map(|(name, it)| (name.to_owned(), it.to_owned()));
-            said(redis(&Persistence::of(&parameters.into()).unwrap()))
-        };
-        assert!(with("appendfsync always").contains("last snapshot"));
-        assert!(with("appendonly yes").contains("the last writes"));
-        let flushed = "appendonly yes\nappendfsync always";
-        assert_eq!(with(&format!("{flushed}\ndir /var/lib/redis")), "");
-        assert!(with(&format!("{flushed}\ndir ./")).contains("which a boot empties"));
-    }
-
-    #[test]
-    fn an_unused_server_has_no_keys_in_its_snapshot() {
-        for magic in ["REDIS0010", "VALKEY080"] {
-            let snapshot =
-                |keys: &[u8]| [magic.as_bytes(), b"\xfa\x01a\x01b", keys, b"\xff"].concat();
-            assert!(!has_keys(&snapshot(b"")), "{magic}");
-            assert!(
-                has_keys(&snapshot(b"\xfe\x00\xfb\x01\x00\x00\x01k\x01v")),
-                "{magic}"
-            );
-        }
-    }
-
-    #[test]
-    fn postgresql_must_flush_and_wait_for_its_standby() {
-        let with = |commit: &str, other: &str| {
-            said(postgresql(|name| {
-                Some(
-                    if name == "synchronous_commit" {
-                        commit
-                    } else {
-                        other
-                    }
-                    .to_owned(),
-                )
-            }))
-        };
-        assert_eq!(with("on", "on") + &with("remote_apply", "on"), "");
-        assert!(with("local", "on").contains("synchronous_commit = local, so a failover"));
-        assert_eq!(with("on", "off").matches("damage the database").count(), 2);
     }
 
     #[test]

@@ -81,13 +81,6 @@ pub(super) fn of(inventories: &BTreeMap<String, Inventory>) -> Vec<Finding> {
         next: remark.next.clone(),
         nodes,
     }));
-    let databases = inventories.iter().flat_map(|(node, inventory)| {
-        inventory
-            .databases
-            .iter()
-            .map(|database| (node.as_str(), database))
-    });
-    found.extend(super::databases::findings(&Vec::from_iter(databases)));
     found.sort_by_key(|finding| !finding.fails);
     found
 }

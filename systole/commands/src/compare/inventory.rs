@@ -1,64 +1,45 @@
 //! Lists what resources need on this node, and the state in which each thing is found.
 
 use super::{
-    adoption::Server,
     boot::{self, Owner},
-    databases::Database,
-    durability, instances,
+    durability,
     machine::{self, Unit},
-    rivals, survey, switch_over,
+    need::{FILES, Need, PROGRAMS, paths},
+    rivals, switch_over,
 };
 use crate::{
     configuration as config,
+    database::{NewResource, NodeData, Outlook},
     ocf::compare,
     validation::{self, Objection},
 };
 use cib::Element;
 use client::{agents, time};
-use diagnosis::{triggers, verification::data_loss};
-use ocf_agents::{
-    postgresql::{self, Control},
-    redis::{self, Persistence, Running},
-};
-use ocf_runner::{Action, Agent, Runner};
-use scheduler::{
-    Reading,
-    view::{NodeIndex, Resource, ResourceIndex, View},
-};
+use diagnosis::triggers;
+use ocf_runner::{Agent, Runner};
+use scheduler::view::View;
 use serde::{Deserialize, Serialize};
 use std::{
-    cell::OnceCell,
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
     path::{Path, PathBuf},
 };
-
-/// Parts of the names of parameters that name configuration files, and programs. Other paths, such as those of logs and
-/// sockets, rightly exist only where the resource runs.
-const FILES: [&str; 4] = ["conf", "cfg", "cert", "keyfile"];
-const PROGRAMS: [&str; 6] = ["bin", "ctl", "httpd", "psql", "script", "command"];
 
 /// What one node has of the things that resources need.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Inventory {
     pub(super) items: Vec<Item>,
     pub(super) remarks: BTreeSet<Remark>,
-    /// The data for new PostgreSQL services.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) databases: Vec<Database>,
-    /// The server of a new Redis service, if that already runs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) server: Option<Server>,
-    /// That service has data on this node's disk, and no server that is in use.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) has_redis_data: bool,
+    /// What the node has for a new database.
+    #[serde(flatten)]
+    pub(super) data: NodeData,
     /// The value of `--check` that this node suggests for a running server. It is set only in the reply to [`super::listening::ask`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) fitting_check: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Agent,
     Unit,
     Package,
@@ -70,7 +51,7 @@ pub(super) enum Kind {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Item {
+pub(crate) struct Item {
     pub(super) kind: Kind,
     pub(super) name: String,
     /// Whether a resource certainly fails without it.
@@ -84,10 +65,10 @@ pub(super) struct Item {
 
 /// Something that is wrong on a node whatever the others have.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Remark {
-    pub(super) fails: bool,
-    pub(super) what: String,
-    pub(super) next: String,
+pub(crate) struct Remark {
+    pub(crate) fails: bool,
+    pub(crate) what: String,
+    pub(crate) next: String,
 }
 
 impl Item {
@@ -126,37 +107,31 @@ impl Inventory {
     pub(super) fn of_new(document: &Element, node: &str, new: &Element) -> Self {
         let needs = Need::all(document, node);
         let mut taker = Taker::new(&needs);
-        let (mut databases, mut server) = (Vec::new(), None);
+        let mut data = NodeData::default();
         for need in needs.iter().filter(|need| new.find_id(&need.id).is_some()) {
             taker.resource(need);
-            let running = taker.running_redis(need, &needs);
-            let is_adopted = running.as_ref().is_some_and(|it| it.is_in_use);
-            if !is_adopted {
+            let resource = NewResource {
+                need,
+                document,
+                new,
+            };
+            let outlook = match need.database() {
+                Some(database) => {
+                    database.inspect(&resource, (node, &needs), &mut taker, &mut data)
+                }
+                None => Outlook::default(),
+            };
+            if !outlook.is_adopted {
                 taker.not_running(need);
             }
-            server = server.or(running);
-            let database = need.database(new, node).unwrap_or_else(|why| {
-                taker.cannot_check(need, "the data", &why);
-                None
-            });
-            // Settings within a data directory that is about to be replaced do not count.
-            if database.as_ref().is_none_or(|it| it.is_source) || need.has_settings_outside_data() {
+            if !outlook.are_settings_replaced {
                 taker.keeps_data(need);
-            }
-            databases.extend(database);
-            if need.is_redis()
-                && need.is_promotable
-                && !is_adopted
-                && let Err(why) = taker.redis_data(need, document, node)
-            {
-                taker.cannot_check(need, "the data", &why);
             }
             taker.validate(need, document, node);
         }
         taker.triggers(document);
         Self {
-            databases,
-            server,
+            data,
             ..taker.finish()
         }
     }
@@ -165,200 +140,29 @@ impl Inventory {
     pub(super) fn accounts_for(&self, id: &str) -> bool {
         let mut own = self.items.iter().filter(|item| item.resources.contains(id));
         own.any(|item| item.kind == Kind::Database || item.required && item.state.is_none())
-            || !self.databases.is_empty()
-            || self.server.is_some()
+            || self.data.is_described()
             || self.remarks.iter().any(|remark| remark.fails)
     }
 }
 
 /// The resources in `new` that replace whatever data a node has with that of their first primary. `document` contains them.
 pub(super) fn replacing_data(document: &Element, node: &str, new: &Element) -> Vec<String> {
-    let has_no_primary = |need: &Need| data_loss::last_primary(document, &need.id).is_none();
     let mut needs = Need::all(document, node);
     needs.retain(|need| new.find_id(&need.id).is_some() && need.is_promotable);
-    needs.retain(|need| need.choice(new).is_some() || need.is_redis() && has_no_primary(need));
+    needs.retain(|need| {
+        let resource = NewResource {
+            need,
+            document,
+            new,
+        };
+        need.database()
+            .is_some_and(|it| it.replaces_data(&resource))
+    });
     needs.into_iter().map(|need| need.id).collect()
 }
 
-/// A primitive, with its parameters on one node.
-#[derive(Clone)]
-struct Need {
-    id: String,
-    agent: String,
-    parameters: BTreeMap<String, String>,
-    /// Those of the parameters that are paths.
-    paths: BTreeMap<String, PathBuf>,
-    is_promotable: bool,
-}
-
-impl Need {
-    fn all(document: &Element, node: &str) -> Vec<Self> {
-        let view = View::of(document, time::now_s());
-        let here = |at: NodeIndex| view.nodes.get(at).is_some_and(|n| n.name == node);
-        let bans = view.bans.iter().filter(|ban| here(ban.node));
-        let bans = bans.filter(|ban| ban.score <= -cib::value::INFINITY && !ban.promoted_only);
-        let bans = bans.filter(|ban| !switch_over::follows_tracker(document, &ban.id));
-        let banned: BTreeSet<ResourceIndex> = bans.map(|ban| view.top_of(ban.resource)).collect();
-        let tops = view.top.iter().filter(|top| !banned.contains(*top));
-        let primitives = tops.flat_map(|top| view.primitives(*top));
-        let primitives = primitives.filter_map(|at| view.resources.get(at));
-        let mut seen = BTreeSet::new();
-        let needs = primitives.filter(|r| r.agent != survey::AGENT && seen.insert(&r.name));
-        let configuration = document.child("configuration").into_iter();
-        let elements = configuration.flat_map(Element::descendants);
-        let configured: BTreeSet<&str> = elements.filter_map(Element::id).collect();
-        let mut reading = Reading::of(document, time::now_s());
-        needs
-            .filter_map(|r| Self::of(&mut reading, &configured, r, node))
-            .collect()
-    }
-
-    fn of(
-        reading: &mut Reading,
-        configured: &BTreeSet<&str>,
-        resource: &Resource,
-        node: &str,
-    ) -> Option<Self> {
-        let id = *configured.get(resource.name.split(':').next()?)?;
-        let parameters = reading
-            .values(id, Some(node))
-            .unwrap_or_default()
-            .parameters;
-        Some(Self {
-            id: id.to_owned(),
-            is_promotable: resource.in_promotable,
-            agent: resource.agent.clone(),
-            paths: paths(parameters.clone()),
-            parameters,
-        })
-    }
-
-    fn kind(&self) -> &str {
-        self.agent.rsplit(':').next().unwrap_or_default()
-    }
-
-    fn parameter(&self, name: &str) -> Option<&str> {
-        self.parameters.get(name).map(String::as_str)
-    }
-
-    fn is_redis(&self) -> bool {
-        self.agent.starts_with("ocf:") && self.kind() == "redis"
-    }
-
-    /// The record by which `new` chooses the node that our agent for PostgreSQL starts from, if it does.
-    fn choice<'n>(&self, new: &'n Element) -> Option<&'n str> {
-        let name = format!("{}{}", self.id, postgresql::RECORD);
-        let record = new.descendants().find(|e| e.attr("name") == Some(&name))?;
-        record.attr("value")
-    }
-
-    /// The data that our agent for PostgreSQL would find on this node, if `new` chooses a node to start from.
-    fn database(&self, new: &Element, node: &str) -> Result<Option<Database>, String> {
-        let paths = self.paths.get("pgdata").zip(self.paths.get("pgctl"));
-        let Some((record, (data, pg_ctl))) = self.choice(new).zip(paths) else {
-            return Ok(None);
-        };
-        let exists = self.examine(|| machine::has_database(data))?;
-        let control = exists.then(|| Control::read(pg_ctl, data, self.pgdba()));
-        let control = control.transpose()?;
-        Ok(Some(Database {
-            path: data.display().to_string(),
-            is_source: postgresql::complete_copies(record) == [node],
-            system: control.as_ref().map(Control::system),
-            checkpoint: control
-                .as_ref()
-                .map(Control::checkpoint)
-                .unwrap_or_default(),
-            is_pristine: control.as_ref().is_some_and(Control::is_pristine),
-            was_a_copy: self.examine(|| Ok(postgresql::was_a_copy(data)))?,
-        }))
-    }
-
-    fn postgresql_settings(&self, pg_ctl: &Path, data: &Path) -> Result<Vec<Remark>, String> {
-        let config = self.paths.get("config");
-        let read =
-            |name: &str| self.examine(|| machine::postgresql_setting(pg_ctl, data, config, name));
-        let failure = OnceCell::new();
-        let setting = |name: &str| read(name).map_err(|why| failure.set(why)).ok();
-        let mut remarks = durability::postgresql(setting);
-        if self.kind() == "postgresql" {
-            remarks.extend(durability::postgresql_replication(setting));
-        }
-        // The server tells nothing on a node that has yet to get its copy.
-        match failure.into_inner() {
-            Some(why) if self.examine(|| machine::has_database(data))? => Err(why),
-            _ => Ok(remarks),
-        }
-    }
-
-    fn has_settings_outside_data(&self) -> bool {
-        let paths = self.paths.get("config").zip(self.paths.get("pgdata"));
-        paths.is_some_and(|(config, data)| !config.starts_with(data))
-    }
-
-    /// The user who runs PostgreSQL.
-    fn pgdba(&self) -> &str {
-        self.parameter("pgdba").unwrap_or(postgresql::DEFAULT_OWNER)
-    }
-
-    /// Looks at the resource's files. PostgreSQL's user can put links among them, so root does not read those.
-    fn look<T: Send>(&self, work: impl FnOnce() -> Option<T> + Send) -> Option<T> {
-        match self.kind() {
-            "pgsql" | "postgresql" => postgresql::as_owner(self.pgdba(), work),
-            _ => work(),
-        }
-    }
-
-    /// The same for work that says why it fails.
-    fn examine<T: Send>(
-        &self,
-        work: impl FnOnce() -> Result<T, String> + Send,
-    ) -> Result<T, String> {
-        let result = self.look(|| Some(work()));
-        result.unwrap_or_else(|| Err(format!("cannot become the user {}", self.pgdba())))
-    }
-
-    /// DRBD's devices exist only while its resource runs, and can be opened only on the primary.
-    fn is_on_drbd(&self) -> bool {
-        let device = self.paths.get("device").and_then(|path| path.to_str());
-        device.is_some_and(|device| device.starts_with(config::DRBD_DEVICES))
-    }
-
-    fn agent_has_config_dir(&self) -> bool {
-        self.agent.starts_with("ocf:") && rivals::AGENTS_WITH_CONFIG_DIR.contains(&self.kind())
-    }
-
-    fn action(&self) -> Action {
-        let (class, provider, kind) = config::agent_parts(&self.agent);
-        Action {
-            class: class.to_owned(),
-            provider: provider.map(str::to_owned),
-            kind: kind.to_owned(),
-            ..Action::default()
-        }
-    }
-}
-
-/// The parameters that are paths. Of a command line, only the program counts.
-fn paths(parameters: impl IntoIterator<Item = (String, String)>) -> BTreeMap<String, PathBuf> {
-    let parameters = parameters.into_iter().map(|(name, value)| {
-        // The agent `anything` is given the configuration file of a server among its options.
-        let file = value.split(' ').skip_while(|word| *word != "-f").nth(1);
-        match file.filter(|_| name == "cmdline_options") {
-            Some(file) => ("config".to_owned(), file.to_owned()),
-            None => (name, value),
-        }
-    });
-    let absolute = parameters.filter(|(_, value)| value.starts_with('/'));
-    let paths = absolute.map(|(name, value)| match value.split([' ', ';']).next() {
-        Some(program) if PROGRAMS.iter().any(|part| name.contains(part)) => (name, program.into()),
-        _ => (name, value.into()),
-    });
-    paths.collect()
-}
-
 /// Takes an inventory.
-struct Taker {
+pub(crate) struct Taker {
     runner: Runner,
     /// Folders on which the cluster mounts file systems. What is below them exists on one node only.
     mounted: Vec<PathBuf>,
@@ -367,7 +171,6 @@ struct Taker {
     /// Files whose packages matter, with the resources that need them.
     packaged: BTreeMap<PathBuf, BTreeSet<String>>,
     items: BTreeMap<(Kind, String), Item>,
-    has_redis_data: bool,
     remarks: BTreeSet<Remark>,
 }
 
@@ -381,7 +184,6 @@ impl Taker {
             defaults: BTreeMap::new(),
             packaged: BTreeMap::new(),
             items: BTreeMap::new(),
-            has_redis_data: false,
             remarks: BTreeSet::new(),
         }
     }
@@ -397,7 +199,6 @@ impl Taker {
         Inventory {
             items: self.items.into_values().collect(),
             remarks: self.remarks,
-            has_redis_data: self.has_redis_data,
             ..Inventory::default()
         }
     }
@@ -456,24 +257,20 @@ impl Taker {
         for (name, unit) in self.rivals(need) {
             self.warn_if_started_at_boot(&name, &unit, Owner::Package);
         }
-        if need.is_redis() && need.is_promotable {
-            self.warn_of_enabled_sentinels(need);
+        if let Some(database) = need.database() {
+            database.add_to_inventory(need, self);
         }
     }
 
-    /// Warns of each enabled Redis Sentinel unit, because even a stopped one starts again at the next boot and would interfere with the
-    /// cluster's failovers. This is only a warning, because the Sentinel may be meant for another Redis.
-    fn warn_of_enabled_sentinels(&mut self, need: &Need) {
-        for name in rivals::enabled_sentinel_units(Path::new(rivals::LINKS)) {
-            let unit = self.ask_systemd(&name);
-            if unit.is_some_and(|it| instances::is_unrelated_sentinel(&need.parameters, &it)) {
-                continue;
-            }
-            self.remarks.insert(durability::warning(
-                format!("systemd starts {name} at every boot, and a Sentinel that manages {} would undo what the cluster does", need.id),
-                format!("systemctl disable --now {name}"),
-            ));
-        }
+    pub(crate) fn remark(&mut self, remark: Remark) {
+        self.remarks.insert(remark);
+    }
+
+    /// The paths that a resource is given, and the defaults of its agent for the others.
+    fn all_paths(&mut self, need: &Need) -> BTreeMap<String, PathBuf> {
+        let mut paths = self.defaults(need);
+        paths.extend(need.paths.clone());
+        paths
     }
 
     fn defaults(&mut self, need: &Need) -> BTreeMap<String, PathBuf> {
@@ -580,7 +377,7 @@ impl Taker {
     }
 
     /// Records that a resource needs a thing. Its state is read only once.
-    fn note(
+    pub(crate) fn note(
         &mut self,
         resource: &str,
         kind: Kind,
@@ -609,7 +406,7 @@ impl Taker {
         self.mounted.iter().any(|folder| path.starts_with(folder))
     }
 
-    fn ask_systemd(&self, unit: &str) -> Option<Unit> {
+    pub(crate) fn ask_systemd(&self, unit: &str) -> Option<Unit> {
         Unit::of(&self.runner.config().systemctl, unit)
     }
 
@@ -619,23 +416,10 @@ impl Taker {
         if !need.agent.starts_with("ocf:") {
             return Vec::new();
         }
-        let mut names = rivals::of(need.kind(), |name| need.parameter(name));
-        names.extend(rivals::instances(need.kind()));
-        let mut units = self.units(names);
-        match need.kind() {
-            "redis" => units.retain(|(_, it)| !instances::is_unrelated_redis(&need.parameters, it)),
-            "pgsql" | "postgresql" => {
-                let mut paths = self.defaults(need);
-                paths.extend(need.paths.clone());
-                let setting = |pg_ctl: &Path, data: &Path, config: Option<&PathBuf>, name: &str| {
-                    need.look(|| machine::postgresql_setting(pg_ctl, data, config, name).ok())
-                };
-                let port = need.parameter("pgport");
-                units.retain(|(_, it)| {
-                    !instances::is_unrelated_postgresql(&paths, port, it, &setting)
-                });
-            }
-            _ => {}
+        let mut units = self.units(rivals::of(need));
+        if let Some(database) = need.database() {
+            let paths = self.all_paths(need);
+            units.retain(|(_, unit)| !database.is_unrelated(need, &paths, unit));
         }
         units
     }
@@ -684,7 +468,7 @@ impl Taker {
     }
 
     /// Refuses a resource because something could not be looked at, unless it is refused for a missing thing anyway.
-    fn cannot_check(&mut self, need: &Need, what: &str, why: &str) {
+    pub(crate) fn cannot_check(&mut self, need: &Need, what: &str, why: &str) {
         if !self.lacks_something(need) {
             self.remarks.insert(Remark {
                 fails: true,
@@ -734,14 +518,12 @@ impl Taker {
         need: &Need,
         shared: &mut Vec<PathBuf>,
     ) -> Result<Vec<Remark>, String> {
-        let defaults = self.defaults(need);
-        let path = |name: &str| need.paths.get(name).or(defaults.get(name));
+        let paths = self.all_paths(need);
+        if let Some(database) = need.database() {
+            return database.risky_settings(need, &paths);
+        }
+        let path = |name: &str| paths.get(name);
         Ok(match (need.kind(), path("config")) {
-            _ if need.is_redis() => durability::redis(&Persistence::of(&need.parameters)?),
-            ("pgsql" | "postgresql", _) => match path("pgctl").zip(path("pgdata")) {
-                Some((pg_ctl, data)) => need.postgresql_settings(pg_ctl, data)?,
-                None => Vec::new(),
-            },
             ("drbd", _) if need.agent.starts_with("ocf:") => {
                 let name = need.parameter("drbd_resource").unwrap_or_default();
                 let dump = machine::drbd_configuration(need.paths.get("drbdconf"))?;
@@ -762,115 +544,6 @@ impl Taker {
             }
             _ => Vec::new(),
         })
-    }
-
-    /// Returns the server of a new replicated Redis if that already runs, and notes what keeps the cluster from taking it over.
-    fn running_redis(&mut self, need: &Need, all: &[Need]) -> Option<Server> {
-        if need.agent != redis::AGENT || !need.is_promotable {
-            return None;
-        }
-        let found = Running::of(&need.parameters);
-        let found = found.map_err(|why| self.cannot_check(need, "the data", &why));
-        let running = found.ok()??;
-        let is_of_other = |file: &PathBuf| {
-            let configs = all.iter().filter_map(|it| it.paths.get("config"));
-            configs
-                .flat_map(|it| it.canonicalize())
-                .any(|it| it == *file)
-        };
-        // The agent objects to the port of another resource.
-        if running.other_config.as_ref().is_some_and(is_of_other) {
-            return None;
-        }
-        if running.is_in_use {
-            let obstacles = self.obstacles_to_adoption(&running).into_iter();
-            self.remarks.extend(obstacles.map(|(what, next)| Remark {
-                fails: true,
-                what,
-                next,
-            }));
-        }
-        Some(Server {
-            resource: need.id.clone(),
-            run_id: running.run_id,
-            is_primary: running.is_primary,
-            is_linked: running.is_linked,
-            is_in_use: running.is_in_use,
-            history: running.history,
-        })
-    }
-
-    /// Each with its remedy.
-    fn obstacles_to_adoption(&self, running: &Running) -> Vec<(String, String)> {
-        let sentinel = match &running.has_sentinel {
-            Ok(false) => None,
-            Ok(true) => Some(
-                "a Sentinel still manages Redis, and would undo what the cluster does".to_owned(),
-            ),
-            Err(why) => Some(format!(
-                "it is not known whether a Sentinel manages Redis: {why}"
-            )),
-        };
-        let next = "stop and disable every Sentinel, also on other machines; Redis goes on serving";
-        let sentinel = sentinel.map(|what| (what, next.to_owned()));
-        let config = running.other_config.as_ref().map(|file| {
-            let what = format!(
-                "Redis runs with the configuration file '{}'",
-                file.display()
-            );
-            (
-                what,
-                "name that with --config, or stop that server".to_owned(),
-            )
-        });
-        let mismatch = running.mismatch.as_ref().map(|why| {
-            let next = "set that parameter with -p, or stop that server";
-            (format!("Redis is running, but {why}"), next.to_owned())
-        });
-        let drift = running.drift.as_ref().map(|why| {
-            let next = "correct that both in the file and with CONFIG SET";
-            (format!("Redis is running, but {why}"), next.to_owned())
-        });
-        // A primary that systemd starts again after a crash may have lost writes, and its replicas would copy that.
-        let unit = machine::unit_of(running.pid).filter(|name| {
-            let is_its_server = |unit: &Unit| unit.restarts(running.pid);
-            self.ask_systemd(name).as_ref().is_some_and(is_its_server)
-        });
-        let unit = unit.map(|name| {
-            let next = format!(
-                "systemctl disable {name}; then give it Restart=no in its section [Service] with: systemctl edit --runtime {name}"
-            );
-            (format!("systemd would start Redis again as {name} when it ends"), next)
-        });
-        [sentinel, config, mismatch, drift, unit]
-            .into_iter()
-            .flatten()
-            .collect()
-    }
-
-    /// Notes the data that a replicated Redis already has here. The first primary's data replaces that of all others, so unless the
-    /// agent remembers a primary, all nodes must have the same.
-    fn redis_data(&mut self, need: &Need, document: &Element, node: &str) -> Result<(), String> {
-        let persistence = Persistence::of(&need.parameters)?;
-        let state = machine::data_files(&persistence.files, durability::has_keys)?;
-        let directory = persistence.folder.display().to_string();
-        if persistence.lacks_folder {
-            return Err(format!("its folder {directory} is missing"));
-        }
-        self.has_redis_data |= !state.is_empty();
-        match data_loss::last_primary(document, &need.id) {
-            None => {
-                self.note(&need.id, Kind::Database, &directory, || Some(state));
-            }
-            Some(last) if last != node && !state.is_empty() => {
-                self.remarks.insert(durability::warning(
-                    format!("the data in {directory} will be replaced with that of {last}, which was the last primary of {}", need.id),
-                    format!("if you need it, copy it to {last} first"),
-                ));
-            }
-            Some(_) => {}
-        }
-        Ok(())
     }
 
     /// Asks the agent whether it could start the resource here, unless it is already known that something is missing.
@@ -932,6 +605,7 @@ fn source(disk: &Element) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ocf_agents::postgresql;
 
     /// What a node needs for the example of the mail store, with this device.
     fn needed_with(device: &str) -> Vec<String> {

@@ -61,7 +61,7 @@ fn unreadable(path: &Path, error: &io::Error) -> String {
 }
 
 /// What is at a path, if anything is. A link that leads nowhere is an error, because its disk may only not be mounted.
-fn entry(path: &Path) -> Result<Option<fs::Metadata>, String> {
+pub(crate) fn entry(path: &Path) -> Result<Option<fs::Metadata>, String> {
     match fs::metadata(path) {
         Ok(about) => Ok(Some(about)),
         Err(error) if error.kind() == io::ErrorKind::NotFound && !path.is_symlink() => Ok(None),
@@ -132,14 +132,8 @@ pub(super) fn database(data: &Path) -> Option<String> {
     Some(u64::from_ne_bytes(identifier).to_string())
 }
 
-/// Whether a folder has a database of PostgreSQL, or the remains of one.
-pub(super) fn has_database(data: &Path) -> Result<bool, String> {
-    let has = |name| entry(&data.join(name)).map(|it| it.is_some());
-    Ok(has("PG_VERSION")? || has("global/pg_control")?)
-}
-
 /// A digest of those among these files, and the files in these folders, whose beginning shows that they have data. It is empty if none has.
-pub(super) fn data_files(paths: &[PathBuf], has_data: fn(&[u8]) -> bool) -> Result<String, String> {
+pub(crate) fn data_files(paths: &[PathBuf], has_data: fn(&[u8]) -> bool) -> Result<String, String> {
     let mut state = String::new();
     for path in paths {
         for file in files_at(path)? {
@@ -151,22 +145,6 @@ pub(super) fn data_files(paths: &[PathBuf], has_data: fn(&[u8]) -> bool) -> Resu
         }
     }
     Ok(state)
-}
-
-/// The value that PostgreSQL would use for a setting. `config` is its configuration file, unless that is in the data directory.
-pub(super) fn postgresql_setting(
-    pg_ctl: &Path,
-    data: &Path,
-    config: Option<&PathBuf>,
-    name: &str,
-) -> Result<String, String> {
-    let mut postgres = Command::new(pg_ctl.with_file_name("postgres"));
-    // The server's user can read the environment of this process.
-    postgres.env_clear().current_dir("/");
-    // With `-C` as its first option, the server only prints the value.
-    postgres.args(["-C", name, "-D"]).arg(data);
-    postgres.args(config.map(|file| format!("--config-file={}", file.display())));
-    Ok(answer(&mut postgres)?.trim().to_owned())
 }
 
 /// DRBD's configuration, as `drbdadm` has understood it. The dump of a single resource would lack the common section.
@@ -206,14 +184,14 @@ pub(super) fn libvirt_answers(hypervisor: Option<&str>) -> bool {
 }
 
 /// The name of the service of systemd that a process belongs to.
-pub(super) fn unit_of(pid: i32) -> Option<String> {
+pub(crate) fn unit_of(pid: i32) -> Option<String> {
     let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
     let mut names = groups.rsplit(['/', '\n']);
     names.find(|it| it.ends_with(".service")).map(str::to_owned)
 }
 
 /// What systemd knows about a unit.
-pub(super) struct Unit(String);
+pub(crate) struct Unit(String);
 
 impl Unit {
     /// Returns `None` if the unit does not exist or is masked, or systemd is not running.
@@ -235,17 +213,17 @@ impl Unit {
     }
 
     /// Whether this is its main process, which systemd starts again when it ends.
-    pub(super) fn restarts(&self, pid: i32) -> bool {
+    pub(crate) fn restarts(&self, pid: i32) -> bool {
         self.property("MainPID") == pid.to_string() && self.property("Restart") != "no"
     }
 
     #[cfg(test)]
-    pub(super) fn described(properties: &str) -> Self {
+    pub(crate) fn described(properties: &str) -> Self {
         Self(properties.to_owned())
     }
 
     /// Returns the unit's full, canonical name, even if the unit was looked up by an alias.
-    pub(super) fn id(&self) -> &str {
+    pub(crate) fn id(&self) -> &str {
         self.property("Id")
     }
 
@@ -282,21 +260,21 @@ impl Unit {
         files.filter_map(|file| content(&file)).collect()
     }
 
-    pub(super) fn program(&self) -> Option<&Path> {
+    pub(crate) fn program(&self) -> Option<&Path> {
         let mut words = self.property("ExecStart").split_whitespace();
         let path = Path::new(words.find_map(|word| word.strip_prefix("path="))?);
         path.is_absolute().then_some(path)
     }
 
     /// Returns the arguments in the unit's `ExecStart=` command, without the program itself.
-    pub(super) fn arguments(&self) -> Vec<&str> {
+    pub(crate) fn arguments(&self) -> Vec<&str> {
         let words = self.property("ExecStart").split_whitespace();
         let words = words.skip_while(|it| !it.starts_with("argv[]=")).skip(1);
         words.take_while(|it| *it != ";").collect()
     }
 
     /// Returns the value that the unit's `Environment=` setting gives the environment variable `name`.
-    pub(super) fn variable(&self, name: &str) -> Option<&str> {
+    pub(crate) fn variable(&self, name: &str) -> Option<&str> {
         let mut pairs = self.property("Environment").split_whitespace();
         pairs.find_map(|it| it.strip_prefix(name)?.strip_prefix('='))
     }
@@ -365,7 +343,7 @@ fn output(command: &mut Command) -> String {
 }
 
 /// What a program prints, unless it cannot be run, or fails with nothing but a complaint.
-fn answer(command: &mut Command) -> Result<String, String> {
+pub(crate) fn answer(command: &mut Command) -> Result<String, String> {
     let program = command.get_program().display().to_string();
     let ended = run(command).map_err(|error| format!("cannot run {program}: {error}"))?;
     let [text, complaint] = [&ended.stdout, &ended.stderr].map(|it| String::from_utf8_lossy(it));

@@ -1,12 +1,16 @@
 //! Gets the inventory of every node.
 
 use super::{
-    adoption::{self, Server},
     findings::{self, Finding},
     inventory::{self, Inventory},
     legacy, listening,
 };
-use crate::{configuration as config, progress::Progress, tasks};
+use crate::{
+    configuration as config,
+    database::{self, Adoption},
+    progress::Progress,
+    tasks,
+};
 use cib::Element;
 use client::{
     Failure, exit,
@@ -32,8 +36,8 @@ pub(crate) struct Survey {
     pub(crate) findings: Vec<Finding>,
     /// Why no node was asked, if this user may not ask them.
     pub(crate) denial: Option<Failure>,
-    /// The servers that a new service takes over, by their nodes.
-    pub(crate) adopted: BTreeMap<String, Server>,
+    /// How a new service takes over what the nodes have.
+    pub(crate) adoption: Option<Adoption>,
 }
 
 /// Compares the nodes for the configured resources, or for `new` ones: a `<configuration>` that is about to be added.
@@ -50,7 +54,7 @@ pub(crate) fn ask(source: &mut Source, new: Option<&Element>) -> Result<Survey, 
                 "to check them, run this as root",
             )],
             denial: Some(denial),
-            adopted: BTreeMap::new(),
+            adoption: None,
         }),
         survey => survey,
     }
@@ -83,7 +87,7 @@ fn of_all_nodes(source: &mut Source, new: Option<&Element>) -> Result<Survey, Fa
         }
     }
     let mut findings = findings::of(&answers);
-    let adopted = adopted(&answers, &mut findings);
+    let adoption = judge_data(&answers, &mut findings);
     let silent = members.filter(|n| !answers.contains_key(&n.name));
     if let Some(new) = new {
         findings.extend(unseen_data(document, &view, new, &answers));
@@ -97,31 +101,22 @@ fn of_all_nodes(source: &mut Source, new: Option<&Element>) -> Result<Survey, Fa
         nodes: answers.into_keys().collect(),
         findings,
         denial: None,
-        adopted,
+        adoption,
     })
 }
 
-/// Returns the servers that run, if any of them is in use, and adds what speaks against taking them over.
-fn adopted(
+/// Adds what speaks against a new database with the data that the nodes have, and returns how the database takes that data over.
+fn judge_data(
     answers: &BTreeMap<String, Inventory>,
     findings: &mut Vec<Finding>,
-) -> BTreeMap<String, Server> {
-    let servers = answers
-        .iter()
-        .filter_map(|(node, it)| Some((&**node, it.server.as_ref()?)));
-    let servers = Vec::from_iter(servers);
-    if !servers.iter().any(|it| it.1.is_in_use) {
-        return BTreeMap::new();
+) -> Option<Adoption> {
+    let nodes = Vec::from_iter(answers.iter().map(|(node, it)| (&**node, &it.data)));
+    let mut adoption = None;
+    for verdict in database::ALL.map(|it| it.judge(&nodes)) {
+        findings.extend(verdict.findings);
+        adoption = adoption.or(verdict.adoption);
     }
-    let stopped = answers
-        .iter()
-        .filter(|(_, it)| it.server.is_none() && it.has_redis_data);
-    let stopped = Vec::from_iter(stopped.map(|it| &**it.0));
-    findings.extend(adoption::findings(&servers, &stopped));
-    let own = servers
-        .into_iter()
-        .map(|(node, it)| (node.to_owned(), it.clone()));
-    own.collect()
+    adoption
 }
 
 /// Finds the nodes whose data a new database would replace, but which have not said what they have. A node with an earlier release

@@ -9,8 +9,9 @@ use super::{
     wish::{Template, Wish},
 };
 use crate::{
-    compare::{adoption::Server, findings::Finding, survey},
+    compare::{findings::Finding, survey},
     configuration as config,
+    database::{self, Adoption, FirstPrimary},
     forecast::Goal,
     order::{Manner, Order},
     parts::{self, IDLE_LOOKS},
@@ -22,13 +23,10 @@ use cib::Element;
 use clap::Args;
 use client::{Failure, exit, source::Source, time};
 use diagnosis::explain;
-use ocf_agents::{postgresql, redis};
+use ocf_agents::postgresql;
 use scheduler::view::View;
 use serde_json::json;
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 /// Make a service from a template or from any agents, check it on every node, and start it.
 ///
@@ -76,14 +74,14 @@ impl Add {
         if template == Template::Agents {
             let parts = new.descendants().filter(|e| e.name() == "primitive");
             mistakes.extend(parts.flat_map(|part| {
-                agents::unfit_values(&outline::agent(part), config::pairs(part, PARAMETERS))
+                agents::unfit_values(&config::agent(part), config::pairs(part, PARAMETERS))
             }));
         }
         order.show(&source, report);
         let progress = Progress::begin("Checking the configuration and the fencing");
         let findings = outlook::before(&mut source, &document, &future, mistakes);
         drop(progress);
-        let (mut findings, denial, adopted) = check_nodes(&mut source, findings, &new, report)?;
+        let (mut findings, denial, adoption) = check_nodes(&mut source, findings, &new, report)?;
         if findings.iter().any(|finding| finding.fails) && !self.force {
             let text = format!(
                 "{name} was not added: correct the problems above, or add it anyway with --force"
@@ -97,8 +95,8 @@ impl Add {
             );
             return Err(Failure::new(denial.code, text));
         }
-        if !adopted.is_empty() {
-            adopt(&adopted, &mut new, report)?;
+        if let Some(adoption) = adoption {
+            adopt(&adoption, &mut new, report)?;
             future = document.clone();
             config::merge(future.child_or_insert("configuration"), &new);
             order = Order::between(&source, &document, Some(future));
@@ -145,7 +143,7 @@ impl Add {
         Ok(exit::OK)
     }
 
-    /// Names the node whose database a service of our agent for PostgreSQL starts from. Returns whether it is such a service.
+    /// Names the node whose database a new service starts from, unless its agent chooses that. Returns whether a node was named.
     fn choose_data(
         &self,
         source: &Source,
@@ -153,9 +151,10 @@ impl Add {
         new: &mut Element,
         report: &Report,
     ) -> Result<bool, Failure> {
-        let server = new
-            .descendants()
-            .find(|e| outline::agent(e) == postgresql::AGENT);
+        let server = new.descendants().find(|e| {
+            let database = database::of_own_agent(&config::agent(e));
+            database.is_some_and(|it| it.first_primary() != FirstPrimary::Agent)
+        });
         let Some(id) = server.and_then(Element::id) else {
             if self.wish.from.is_some()
                 || self.wish.without_standby.is_some()
@@ -205,33 +204,18 @@ fn refuse_taken_ids(document: &Element, new: &Element) -> Result<(), Failure> {
     }
 }
 
-/// Has the agent take over these servers, which run on these nodes.
-fn adopt(
-    servers: &BTreeMap<String, Server>,
-    new: &mut Element,
-    report: &mut Report,
-) -> Result<(), Failure> {
-    let nodes = |is_primary| {
-        let meant = servers.iter().filter(|(_, it)| it.is_primary == is_primary);
-        Vec::from_iter(meant.map(|(node, _)| &**node)).join(", ")
-    };
-    let replicas = match nodes(false) {
-        none if none.is_empty() => none,
-        some => format!(", and so are its replicas on {some}"),
-    };
-    report.line(&format!(
-        "The primary that runs on {} is taken over without a restart{replicas}.",
-        nodes(true)
-    ));
-    let ids = Vec::from_iter(servers.values().map(|it| &*it.run_id)).join(" ");
-    let resource = servers.values().next().map_or("", |it| &it.resource);
-    settings::put(new, resource, PARAMETERS, redis::ADOPTS, Some(&ids))?;
+/// Has the agent take over what the nodes have.
+fn adopt(adoption: &Adoption, new: &mut Element, report: &mut Report) -> Result<(), Failure> {
+    report.line(&adoption.summary);
+    for (name, value) in &adoption.parameters {
+        settings::put(new, &adoption.resource, PARAMETERS, name, Some(value))?;
+    }
     report.set("configuration", json!(new.to_xml()));
     Ok(())
 }
 
-/// All findings; why this user may not check the nodes, if that is so; and the servers that are to be taken over.
-type Checked = (Vec<Finding>, Option<Failure>, BTreeMap<String, Server>);
+/// All findings; why this user may not check the nodes, if that is so; and how the service takes over what the nodes have.
+type Checked = (Vec<Finding>, Option<Failure>, Option<Adoption>);
 
 fn check_nodes(
     source: &mut Source,
@@ -239,7 +223,7 @@ fn check_nodes(
     new: &Element,
     report: &mut Report,
 ) -> Result<Checked, Failure> {
-    let (mut denial, mut adopted) = (None, BTreeMap::new());
+    let (mut denial, mut adoption) = (None, None);
     if source.is_file() {
         report.line("No node was checked, because the configuration is a file.");
     } else {
@@ -254,11 +238,11 @@ fn check_nodes(
             report.line(&format!("Checked on {}{verdict}.", survey.nodes.join(", ")));
         }
         findings.extend(survey.findings);
-        (denial, adopted) = (survey.denial, survey.adopted);
+        (denial, adoption) = (survey.denial, survey.adoption);
     }
     findings.sort_by_key(|finding| !finding.fails);
     Finding::tell_all(&findings, report);
-    Ok((findings, denial, adopted))
+    Ok((findings, denial, adoption))
 }
 
 /// Returns the service once it runs and is at rest.

@@ -1,7 +1,7 @@
 //! The check of a service: the options `--check…` of `add` and `set`, and the resource that they make.
 
 use super::{
-    outline, routes,
+    routes,
     settings::{self, PARAMETERS},
 };
 use crate::{
@@ -267,7 +267,7 @@ pub(super) fn fitting(
     listening::ask(
         source,
         &node.name,
-        (server.id()?, &outline::agent(server)),
+        (server.id()?, &config::agent(server)),
         address,
     )
 }
@@ -296,7 +296,9 @@ fn main_resource<'c>(configuration: &'c Element, name: &str) -> Result<&'c Eleme
     };
     let is_on = |option| config::meta(main, option).and_then(cib::value::boolean) == Some(true);
     let why = match (main.name(), config::meta(main, TEMPLATE)) {
-        (_, Some("postgresql" | "redis")) => "its agent asks the server by itself",
+        (_, Some(template)) if crate::database::is_template(template) => {
+            "its agent asks the server by itself"
+        }
         (_, Some("vm" | "job")) => "a check asks a server on the node itself",
         ("group" | "primitive", _) => return Ok(main),
         ("clone", _) if !is_on(PROMOTABLE.name) && !is_on(GLOBALLY_UNIQUE.name) => return Ok(main),
@@ -370,9 +372,9 @@ fn create(
 fn server(main: &Element) -> &Element {
     let members = || {
         main.children_named("primitive")
-            .filter(|it| outline::agent(it) != ROUTE_AGENT)
+            .filter(|it| config::agent(it) != ROUTE_AGENT)
     };
-    let mut servers = members().filter(|it| outline::agent(it) != ADDRESS_AGENT);
+    let mut servers = members().filter(|it| config::agent(it) != ADDRESS_AGENT);
     servers
         .next_back()
         .or(members().next_back())
@@ -381,7 +383,7 @@ fn server(main: &Element) -> &Element {
 
 /// The ids of the addresses in a resource or a configuration, each with its value.
 fn addresses(outer: &Element) -> impl Iterator<Item = (&str, &str)> {
-    let all = config::with_descendants(outer).filter(|it| outline::agent(it) == ADDRESS_AGENT);
+    let all = config::with_descendants(outer).filter(|it| config::agent(it) == ADDRESS_AGENT);
     all.filter_map(|it| Some((it.id()?, config::parameter(it, "ip")?)))
 }
 

@@ -33,7 +33,7 @@ pub(super) struct Restart<'r> {
 pub(super) fn copies_of(document: &Element, name: &str) -> Option<Vec<Copy>> {
     let clone = config::section(document, "resources").find(|it| it.id() == Some(name))?;
     let mut servers = clone.children_named("primitive");
-    servers.find(|it| super::outline::agent(it) == AGENT)?;
+    servers.find(|it| config::agent(it) == AGENT)?;
     let mut all = copies::all(document, &View::of(document, time::now_s()));
     all.retain(|copy| copy.resource == name);
     // The agent of an earlier release names no server.

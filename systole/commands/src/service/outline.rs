@@ -1,6 +1,6 @@
 //! Shows resources and constraints in words.
 
-use crate::configuration::{self as config, SERVICE, TEMPLATE};
+use crate::configuration::{self as config, SERVICE, TEMPLATE, agent};
 use cib::{
     Element,
     options::{clone::PROMOTABLE, group::ORDERED},
@@ -93,10 +93,4 @@ fn headline(element: &Element) -> String {
             format!("{id}: {}, checked every {every}", agent(element))
         }
     }
-}
-
-/// The agent of a primitive, as `class:provider:type` or `class:type`.
-pub(super) fn agent(primitive: &Element) -> String {
-    let parts = ["class", "provider", "type"].map(|name| primitive.attr(name));
-    Vec::from_iter(parts.into_iter().flatten()).join(":")
 }

@@ -3,6 +3,7 @@
 use super::subject::Subject;
 use crate::{
     configuration as config,
+    database::{self, Database},
     order::{Manner, Order},
     report::Report,
 };
@@ -13,10 +14,7 @@ use cib::{
 use clap::Args;
 use client::{Failure, exit, nodes::Node, source::Source, time};
 use diagnosis::copies;
-use ocf_agents::{
-    postgresql::{self, AGENT, RECORD},
-    redis,
-};
+use ocf_agents::postgresql::{self, RECORD};
 use scheduler::view::View;
 use serde_json::json;
 
@@ -52,7 +50,7 @@ impl Promote {
         let document = source.document()?;
         let subject = Subject::find(&document, name)?;
         let node = on_member(source.meant_node(&document, Some(&self.node))?)?;
-        let (id, agent) = self.server(&document)?;
+        let (id, database) = self.server(&document)?;
         let view = View::of(&document, time::now_s());
         let property = format!("{id}{RECORD}");
         let mut pairs = config::section(&document, "crm_config").flat_map(Element::children);
@@ -66,10 +64,16 @@ impl Promote {
             return Err(Failure::new(exit::UNSAFE, text));
         }
         if !source.is_file() {
-            report.line(&self.check_need(&subject.tops(&view), &node, &document, &view)?);
+            report.line(&self.check_need(
+                database,
+                &subject.tops(&view),
+                &node,
+                &document,
+                &view,
+            )?);
         }
         let others = Vec::from_iter(complete.into_iter().filter(|other| *other != node));
-        let fate = match agent.has(Capability::SetsOldDataAside) {
+        let fate = match Agent::named(database.agent()).has(Capability::SetsOldDataAside) {
             true => "set aside and replaced",
             false => "replaced",
         };
@@ -86,11 +90,7 @@ impl Promote {
             .child_or_insert("crm_config");
         config::prune(options, &|e| e.attr("name") == Some(&property));
         options.push(postgresql::choice(id, &node, present, time::now_s()));
-        let last = format!("{id}{}", redis::LAST_PRIMARY);
-        let pairs = options.children_mut().flat_map(Element::children_mut);
-        pairs
-            .filter(|pair| pair.attr("name") == Some(&last))
-            .for_each(|pair| pair.set_attr("value", &node));
+        database.note_promotion(options, id, &node);
         let order = Order::between(&source, &document, Some(after.clone()));
         self.manner.insist_on_consent(report)?;
         if !order.is_agreed(&self.manner, Some(&format!("Promote {node}?")), report)? {
@@ -106,19 +106,21 @@ impl Promote {
         Ok(exit::OK)
     }
 
-    /// The id of the primitive, and its agent.
-    fn server<'d>(&self, document: &'d Element) -> Result<(&'d str, Agent<'d>), Failure> {
+    /// The id of the primitive, and its database.
+    fn server<'d>(
+        &self,
+        document: &'d Element,
+    ) -> Result<(&'d str, &'static dyn Database), Failure> {
         let resource = document
             .child("configuration")
             .and_then(|c| c.find_id(&self.name));
         let mut inside = resource.into_iter().flat_map(config::with_descendants);
         let server =
-            inside.find(|e| e.name() == "primitive" && Agent::of(e).has(Capability::ReportsCopies));
-        server.and_then(|it| Some((it.id()?, Agent::of(it)))).ok_or_else(|| {
-            let name = &self.name;
+            inside.find_map(|e| Some((e.id()?, database::of_own_agent(&config::agent(e))?)));
+        server.ok_or_else(|| {
+            let (name, agents) = (&self.name, database::ALL.map(Database::agent).join(" or "));
             Failure::usage(format!(
-                "{name} does not use the agent {AGENT} or {}; to see what keeps it from having a primary: systole status",
-                redis::AGENT
+                "{name} does not use the agent {agents}; to see what keeps it from having a primary: systole status"
             ))
         })
     }
@@ -126,6 +128,7 @@ impl Promote {
     /// Nothing is given up while a complete copy is at hand, or for a copy that nobody can see. Returns which copy is the newest.
     fn check_need(
         &self,
+        database: &dyn Database,
         tops: &[String],
         node: &str,
         document: &Element,
@@ -137,7 +140,7 @@ impl Promote {
         let text = match own.next().map(|copy| copy.report) {
             None => format!("{name} does not run on {node}, so nothing was changed"),
             Some(report) => match &report.problem {
-                Some(problem) if postgresql::can_be_chosen(&report) || redis::can_be_chosen(&report) => {
+                Some(problem) if database.can_be_chosen(&report) => {
                     return Ok(format!("{}.", problem.what));
                 }
                 Some(_) => format!("{node} has no copy of the database of {name}, so nothing was changed\nTo see which nodes have one: systole status"),

@@ -1,7 +1,6 @@
 //! Has a service follow its routes. `add` does that for every template, and `set` on request. Both also record where the addresses lead.
 
 use super::{
-    outline,
     relations::{colocation, order},
     settings::{self, META},
 };
@@ -74,7 +73,7 @@ pub(super) fn follow(configuration: &mut Element, name: &str) -> Result<bool, Fa
         .flat_map(Element::children);
     let mut has_route = false;
     for top in tops.filter(|it| it.id() == Some(name) || config::meta(it, SERVICE) == Some(name)) {
-        let is_route = |it: &&Element| outline::agent(it) == ROUTE_AGENT;
+        let is_route = |it: &&Element| config::agent(it) == ROUTE_AGENT;
         let own = Vec::from_iter(config::with_descendants(top).filter(is_route));
         let (group, servers) = (top.id().unwrap_or_default(), servers_of(&before, name));
         for id in own.iter().filter_map(|it| it.id()) {
@@ -116,7 +115,7 @@ pub(super) fn detached(configuration: &Element, name: &str) -> Vec<String> {
     };
     let is_group = tops().any(|it| it.name() == "group" && it.id() == Some(name));
     let own = tops().filter(|it| {
-        is_group && outline::agent(it) == ROUTE_AGENT && config::meta(it, SERVICE) == Some(name)
+        is_group && config::agent(it) == ROUTE_AGENT && config::meta(it, SERVICE) == Some(name)
     });
     own.filter_map(Element::id).map(str::to_owned).collect()
 }
@@ -145,7 +144,7 @@ pub(super) fn pass_on(
 /// Whether a route comes after all addresses and servers of its group, as the templates put it.
 fn ends_group(group: &Element, route: &str) -> bool {
     let is_part =
-        |it: &Element| outline::agent(it) != ROUTE_AGENT && !diagnosis::checks::is_check(it);
+        |it: &Element| config::agent(it) != ROUTE_AGENT && !diagnosis::checks::is_check(it);
     let mut rest = group
         .children_named("primitive")
         .skip_while(|it| it.id() != Some(route));

@@ -6,7 +6,7 @@ use super::{
     subject::Subject,
 };
 use crate::{
-    compare, configuration as config, forecast,
+    configuration as config, database, forecast,
     order::{Manner, Order},
     report::Report,
 };
@@ -42,7 +42,7 @@ impl Change {
             let is_off = !name.starts_with("max_") && cib::value::boolean(&value) == Some(false);
             Some(if is_off { "off".to_owned() } else { value })
         };
-        let [problems, advice] = compare::against_postgresql(value);
+        let [problems, advice] = database::postgresql::settings::objections(value);
         order.checks.problems.extend(problems);
         order.checks.advice.extend(advice);
         let port = self
@@ -162,6 +162,6 @@ fn of<'d>(document: &'d Element, subject: &Subject) -> Option<&'d str> {
         .child("resources")?
         .find_id(subject.ids.first()?)?;
     let server =
-        config::with_descendants(main).find(|it| super::outline::agent(it) == postgresql::AGENT)?;
+        config::with_descendants(main).find(|it| config::agent(it) == postgresql::AGENT)?;
     config::parameter(server, postgresql::SETTINGS)
 }

@@ -16,7 +16,7 @@ pub(super) use postgresql::{NODE_LIST, postgresql_primitive};
 pub(super) use redis::WAIT_FOR_LAST_PRIMARY;
 
 use super::{
-    connections, outline,
+    connections,
     relations::{Dependent, colocation},
     routes,
     wish::{Template, Wish},
@@ -170,7 +170,7 @@ impl Maker<'_> {
     /// Whether the service exists with this agent, which earlier releases chose for it.
     fn has_agent(&self, agent: &str) -> bool {
         self.existing_server()
-            .is_some_and(|it| outline::agent(it) == agent)
+            .is_some_and(|it| config::agent(it) == agent)
     }
 
     /// The parts `address`, `address-2` and so on.

@@ -1,14 +1,14 @@
 //! Judges the servers of Redis that already run, and that a new service would take over with their roles.
 
-use super::findings::Finding;
+use crate::compare::findings::Finding;
 use serde::{Deserialize, Serialize};
 
 /// The server of a new resource on one node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Server {
-    pub(crate) resource: String,
-    pub(crate) run_id: String,
-    pub(crate) is_primary: bool,
+pub(in crate::database) struct Server {
+    pub(super) resource: String,
+    pub(super) run_id: String,
+    pub(super) is_primary: bool,
     /// It has the data of a primary, and gets its writes.
     pub(super) is_linked: bool,
     /// It has data, or a part in a replication.

@@ -1,11 +1,12 @@
 //! Judges the data that the nodes have for a new PostgreSQL service, which starts from that of one of them.
 
-use super::findings::Finding;
+use crate::compare::{findings::Finding, machine};
 use serde::{Deserialize, Serialize};
+use std::path::Path;
 
 /// The data directory of one resource on one node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Database {
+pub(in crate::database) struct Directory {
     pub(super) path: String,
     /// The service is to start from this one.
     pub(super) is_source: bool,
@@ -20,8 +21,14 @@ pub(super) struct Database {
     pub(super) was_a_copy: bool,
 }
 
+/// Whether a folder has a database of PostgreSQL, or the remains of one.
+pub(super) fn has_database(data: &Path) -> Result<bool, String> {
+    let has = |name| machine::entry(&data.join(name)).map(|it| it.is_some());
+    Ok(has("PG_VERSION")? || has("global/pg_control")?)
+}
+
 /// `all`: each node with its directory.
-pub(super) fn findings(all: &[(&str, &Database)]) -> Vec<Finding> {
+pub(super) fn findings(all: &[(&str, &Directory)]) -> Vec<Finding> {
     let Some((first, source)) = all.iter().find(|(_, database)| database.is_source) else {
         return Vec::new();
     };
@@ -67,18 +74,18 @@ mod tests {
     use super::*;
 
     fn beside_source(system: Option<u64>, position: u64, is_pristine: bool) -> Vec<(bool, String)> {
-        let source = Database {
+        let source = Directory {
             path: "/d".to_owned(),
             is_source: true,
             system: Some(7),
             checkpoint: (1, 50),
-            ..Database::default()
+            ..Directory::default()
         };
-        let other = Database {
+        let other = Directory {
             system,
             checkpoint: (1, position),
             is_pristine,
-            ..Database::default()
+            ..Directory::default()
         };
         let found = findings(&[("a", &source), ("b", &other)]).into_iter();
         found.map(|finding| (finding.fails, finding.next)).collect()

@@ -1,0 +1,154 @@
+//! A resource as one node sees it, for the inventory of that node.
+
+use super::{rivals, survey, switch_over};
+use crate::{
+    configuration as config,
+    database::{self, Database},
+};
+use cib::Element;
+use client::time;
+use ocf_agents::postgresql::as_owner;
+use ocf_runner::Action;
+use scheduler::{
+    Reading,
+    view::{NodeIndex, Resource, ResourceIndex, View},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
+
+/// Parts of the names of parameters that name configuration files, and programs. Other paths, such as those of logs and
+/// sockets, rightly exist only where the resource runs.
+pub(super) const FILES: [&str; 4] = ["conf", "cfg", "cert", "keyfile"];
+pub(super) const PROGRAMS: [&str; 6] = ["bin", "ctl", "httpd", "psql", "script", "command"];
+
+/// A primitive, with its parameters on one node.
+#[derive(Clone)]
+pub(crate) struct Need {
+    pub(crate) id: String,
+    pub(crate) agent: String,
+    pub(crate) parameters: BTreeMap<String, String>,
+    /// Those of the parameters that are paths.
+    pub(crate) paths: BTreeMap<String, PathBuf>,
+    pub(crate) is_promotable: bool,
+}
+
+impl Need {
+    pub(super) fn all(document: &Element, node: &str) -> Vec<Self> {
+        let view = View::of(document, time::now_s());
+        let here = |at: NodeIndex| view.nodes.get(at).is_some_and(|n| n.name == node);
+        let bans = view.bans.iter().filter(|ban| here(ban.node));
+        let bans = bans.filter(|ban| ban.score <= -cib::value::INFINITY && !ban.promoted_only);
+        let bans = bans.filter(|ban| !switch_over::follows_tracker(document, &ban.id));
+        let banned: BTreeSet<ResourceIndex> = bans.map(|ban| view.top_of(ban.resource)).collect();
+        let tops = view.top.iter().filter(|top| !banned.contains(*top));
+        let primitives = tops.flat_map(|top| view.primitives(*top));
+        let primitives = primitives.filter_map(|at| view.resources.get(at));
+        let mut seen = BTreeSet::new();
+        let needs = primitives.filter(|r| r.agent != survey::AGENT && seen.insert(&r.name));
+        let configuration = document.child("configuration").into_iter();
+        let elements = configuration.flat_map(Element::descendants);
+        let configured: BTreeSet<&str> = elements.filter_map(Element::id).collect();
+        let mut reading = Reading::of(document, time::now_s());
+        needs
+            .filter_map(|r| Self::of(&mut reading, &configured, r, node))
+            .collect()
+    }
+
+    fn of(
+        reading: &mut Reading,
+        configured: &BTreeSet<&str>,
+        resource: &Resource,
+        node: &str,
+    ) -> Option<Self> {
+        let id = *configured.get(resource.name.split(':').next()?)?;
+        let parameters = reading
+            .values(id, Some(node))
+            .unwrap_or_default()
+            .parameters;
+        Some(Self {
+            id: id.to_owned(),
+            is_promotable: resource.in_promotable,
+            agent: resource.agent.clone(),
+            paths: paths(parameters.clone()),
+            parameters,
+        })
+    }
+
+    pub(crate) fn kind(&self) -> &str {
+        self.agent.rsplit(':').next().unwrap_or_default()
+    }
+
+    pub(crate) fn parameter(&self, name: &str) -> Option<&str> {
+        self.parameters.get(name).map(String::as_str)
+    }
+
+    /// The database that its agent runs, if that is one for which the commands have a description.
+    pub(super) fn database(&self) -> Option<&'static dyn Database> {
+        database::run_by(&self.agent)
+    }
+
+    fn owner(&self) -> Option<&str> {
+        self.database()?.owner(self)
+    }
+
+    /// Looks at the resource's files. If a server's user can put links among them, root does not read them.
+    pub(crate) fn look<T: Send>(&self, work: impl FnOnce() -> Option<T> + Send) -> Option<T> {
+        match self.owner() {
+            Some(owner) => as_owner(owner, work),
+            None => work(),
+        }
+    }
+
+    /// The same for work that says why it fails.
+    pub(crate) fn examine<T: Send>(
+        &self,
+        work: impl FnOnce() -> Result<T, String> + Send,
+    ) -> Result<T, String> {
+        let result = self.look(|| Some(work()));
+        let owner = self.owner().unwrap_or_default();
+        result.unwrap_or_else(|| Err(format!("cannot become the user {owner}")))
+    }
+
+    /// DRBD's devices exist only while its resource runs, and can be opened only on the primary.
+    pub(super) fn is_on_drbd(&self) -> bool {
+        let device = self.paths.get("device").and_then(|path| path.to_str());
+        device.is_some_and(|device| device.starts_with(config::DRBD_DEVICES))
+    }
+
+    pub(super) fn agent_has_config_dir(&self) -> bool {
+        let is_listed = rivals::AGENTS_WITH_CONFIG_DIR.contains(&self.kind());
+        self.agent.starts_with("ocf:") && (is_listed || self.database().is_some())
+    }
+
+    pub(super) fn action(&self) -> Action {
+        let (class, provider, kind) = config::agent_parts(&self.agent);
+        Action {
+            class: class.to_owned(),
+            provider: provider.map(str::to_owned),
+            kind: kind.to_owned(),
+            ..Action::default()
+        }
+    }
+}
+
+/// The parameters that are paths. Of a command line, only the program counts.
+pub(super) fn paths(
+    parameters: impl IntoIterator<Item = (String, String)>,
+) -> BTreeMap<String, PathBuf> {
+    let parameters = parameters.into_iter().map(|(name, value)| {
+        // The agent `anything` is given the configuration file of a server among its options.
+        let file = value.split(' ').skip_while(|word| *word != "-f").nth(1);
+        match file.filter(|_| name == "cmdline_options") {
+            Some(file) => ("config".to_owned(), file.to_owned()),
+            None => (name, value),
+        }
+    });
+    let absolute = parameters.filter(|(_, value)| value.starts_with('/'));
+    let paths = absolute.map(|(name, value)| match value.split([' ', ';']).next() {
+        Some(program) if PROGRAMS.iter().any(|part| name.contains(part)) => (name, program.into()),
+        _ => (name, value.into()),
+    });
+    paths.collect()
+}

@@ -1,0 +1,162 @@
+//! What the commands know about PostgreSQL, with our agent or with Debian's `pgsql`.
+
+pub(super) mod data;
+pub(crate) mod settings;
+mod units;
+
+use super::{Database, FirstPrimary, NewResource, NodeData, Outlook, Paths, Verdict};
+use crate::compare::{
+    inventory::{Remark, Taker},
+    machine::Unit,
+    need::Need,
+};
+use crmd_core::copies::Report;
+use data::Directory;
+use ocf_agents::postgresql::{self, Control};
+use std::{
+    cell::OnceCell,
+    path::{Path, PathBuf},
+};
+
+/// The type of Debian's agent.
+const PGSQL: &str = "pgsql";
+/// The ends of the names of the attributes that Debian's agent keeps for a resource.
+const KEPT_BY_PGSQL: [&str; 5] = [
+    "-status",
+    "-data-status",
+    "-xlog-loc",
+    "-master-baseline",
+    "-receiver-status",
+];
+
+pub(super) struct Postgresql;
+
+impl Database for Postgresql {
+    fn agent(&self) -> &'static str {
+        postgresql::AGENT
+    }
+
+    fn is_run_by(&self, agent: &str) -> bool {
+        matches!(agent.rsplit(':').next(), Some(PGSQL | "postgresql"))
+    }
+
+    fn owner<'n>(&self, need: &'n Need) -> Option<&'n str> {
+        Some(pgdba(need))
+    }
+
+    fn units(&self, need: &Need) -> Vec<String> {
+        units::candidates(need.parameter("pgctl"))
+    }
+
+    fn is_unrelated(&self, need: &Need, paths: &Paths, unit: &Unit) -> bool {
+        let setting = |pg_ctl: &Path, data: &Path, config: Option<&PathBuf>, name: &str| {
+            need.look(|| settings::read(pg_ctl, data, config, name).ok())
+        };
+        units::is_unrelated(paths, need.parameter("pgport"), unit, &setting)
+    }
+
+    fn keep_from_starting(&self, unit: &str) -> Option<String> {
+        let file = units::start_conf_path(unit)?;
+        Some(format!("echo manual >{file}; systemctl daemon-reload"))
+    }
+
+    fn risky_settings(&self, need: &Need, paths: &Paths) -> Result<Vec<Remark>, String> {
+        let Some((pg_ctl, data)) = paths.get("pgctl").zip(paths.get("pgdata")) else {
+            return Ok(Vec::new());
+        };
+        let config = need.paths.get("config");
+        let read = |name: &str| need.examine(|| settings::read(pg_ctl, data, config, name));
+        let failure = OnceCell::new();
+        let setting = |name: &str| read(name).map_err(|why| failure.set(why)).ok();
+        let mut remarks = settings::risks(setting);
+        if need.kind() != PGSQL {
+            remarks.extend(settings::against_replication(setting));
+        }
+        // The server tells nothing on a node that has yet to get its copy.
+        match failure.into_inner() {
+            Some(why) if need.examine(|| data::has_database(data))? => Err(why),
+            _ => Ok(remarks),
+        }
+    }
+
+    fn first_primary(&self) -> FirstPrimary {
+        FirstPrimary::ThisNode
+    }
+
+    fn replaces_data(&self, resource: &NewResource) -> bool {
+        resource.chosen_node().is_some()
+    }
+
+    fn inspect(
+        &self,
+        resource: &NewResource,
+        (node, _): (&str, &[Need]),
+        taker: &mut Taker,
+        data: &mut NodeData,
+    ) -> Outlook {
+        let directory = directory(resource, node).unwrap_or_else(|why| {
+            taker.cannot_check(resource.need, "the data", &why);
+            None
+        });
+        let is_replaced = directory.as_ref().is_some_and(|it| !it.is_source);
+        data.databases.extend(directory);
+        Outlook {
+            are_settings_replaced: is_replaced && !has_settings_outside_data(resource.need),
+            ..Outlook::default()
+        }
+    }
+
+    fn judge(&self, nodes: &[(&str, &NodeData)]) -> Verdict {
+        let all = nodes
+            .iter()
+            .flat_map(|(node, data)| data.databases.iter().map(move |it| (*node, it)));
+        Verdict {
+            findings: data::findings(&Vec::from_iter(all)),
+            adoption: None,
+        }
+    }
+
+    fn can_be_chosen(&self, report: &Report) -> bool {
+        postgresql::can_be_chosen(report)
+    }
+
+    fn kept_by(&self, kind: &str) -> &'static [&'static str] {
+        match kind {
+            PGSQL => &KEPT_BY_PGSQL,
+            _ => &[postgresql::RECORD],
+        }
+    }
+}
+
+/// The data that our agent would find on this node, if a node has been chosen to start from.
+fn directory(resource: &NewResource, node: &str) -> Result<Option<Directory>, String> {
+    let need = resource.need;
+    let paths = need.paths.get("pgdata").zip(need.paths.get("pgctl"));
+    let Some((chosen, (data, pg_ctl))) = resource.chosen_node().zip(paths) else {
+        return Ok(None);
+    };
+    let exists = need.examine(|| data::has_database(data))?;
+    let control = exists.then(|| Control::read(pg_ctl, data, pgdba(need)));
+    let control = control.transpose()?;
+    Ok(Some(Directory {
+        path: data.display().to_string(),
+        is_source: chosen == node,
+        system: control.as_ref().map(Control::system),
+        checkpoint: control
+            .as_ref()
+            .map(Control::checkpoint)
+            .unwrap_or_default(),
+        is_pristine: control.as_ref().is_some_and(Control::is_pristine),
+        was_a_copy: need.examine(|| Ok(postgresql::was_a_copy(data)))?,
+    }))
+}
+
+fn has_settings_outside_data(need: &Need) -> bool {
+    let paths = need.paths.get("config").zip(need.paths.get("pgdata"));
+    paths.is_some_and(|(config, data)| !config.starts_with(data))
+}
+
+/// The user who runs PostgreSQL.
+fn pgdba(need: &Need) -> &str {
+    need.parameter("pgdba").unwrap_or(postgresql::DEFAULT_OWNER)
+}

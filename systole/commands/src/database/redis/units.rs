@@ -1,0 +1,196 @@
+//! Names the units with which packages start Redis or a Sentinel, and decides whether one conflicts with a cluster resource. A unit conflicts
+//! if its server is the resource's own, or uses the same port or data. A server whose configuration cannot be read counts as conflicting.
+
+use crate::compare::{
+    machine::Unit,
+    rivals::{LINKS, enabled},
+};
+use cib::store::read_text;
+use ocf_agents::redis::{self, Persistence};
+use std::{collections::BTreeMap, path::Path};
+
+type Parameters = BTreeMap<String, String>;
+
+/// Returns the units that may start a Redis on this node. Some may have nothing to do with the cluster.
+pub(super) fn candidates(config: Option<&str>) -> Vec<String> {
+    let mut found = named_after(config);
+    found.extend(enabled(Path::new(LINKS), |it| {
+        let name = it.split('@').next().unwrap_or(it);
+        ["redis", "valkey"].contains(&name.trim_end_matches("-server"))
+    }));
+    found
+}
+
+fn named_after(config: Option<&str>) -> Vec<String> {
+    // SUSE has an instance for each file.
+    let instance = config
+        .and_then(|it| Path::new(it).file_stem()?.to_str())
+        .unwrap_or("default");
+    let may_be_valkey = config.is_none_or(|it| it.contains("valkey"));
+    let servers = ["redis"]
+        .into_iter()
+        .chain(may_be_valkey.then_some("valkey"));
+    let units = |it: &str| {
+        [
+            format!("{it}-server"),
+            it.to_owned(),
+            format!("{it}@{instance}"),
+        ]
+    };
+    servers.flat_map(units).collect()
+}
+
+/// Returns the names of the enabled Redis Sentinel units. The names vary: `redis-sentinel`, `valkey-sentinel`, `redis6-sentinel`, an
+/// instance such as `redis-sentinel@shop`, or just `sentinel`. `folder` is the directory in which `systemctl enable` creates its links.
+pub(super) fn enabled_sentinel_units(folder: &Path) -> Vec<String> {
+    enabled(folder, is_redis_sentinel_unit)
+}
+
+/// Whether the unit's name is that of a Redis or Valkey Sentinel. The word "sentinel" is not enough, because unrelated products use it too.
+fn is_redis_sentinel_unit(unit: &str) -> bool {
+    let is_of_redis = ["redis", "valkey"].iter().any(|it| unit.contains(it));
+    let mut words = unit.split(['-', '_', '@']);
+    is_of_redis && unit.contains("sentinel")
+        || words.next() == Some("sentinel") && words.all(|it| it.parse::<u16>().is_ok())
+        || unit.starts_with("sentinel@")
+}
+
+/// Whether the unit starts a Redis that shares no configuration file, port or data file with the resource whose parameters are `own`.
+pub(super) fn is_unrelated_redis(own: &Parameters, unit: &Unit) -> bool {
+    let is_apart = || {
+        let arguments = unit.arguments();
+        // These command-line options override Redis's configuration file, so with any of them the file does not prove that the unit is
+        // unrelated.
+        let overrides = ["--port", "--tls-port", "--dir", "--dbfilename", "--include"];
+        if arguments.iter().any(|it| overrides.contains(it)) {
+            return None;
+        }
+        let config = redis_config_path(unit)?;
+        let other = [("config", config), ("rundir", "/")];
+        let other = Parameters::from(other.map(|(name, it)| (name.to_owned(), it.to_owned())));
+        let (ours, theirs) = (Persistence::of(own).ok()?, Persistence::of(&other).ok()?);
+        // `files` lists the RDB snapshot first and then the append-only files, which Redis writes only if `is_logged` is set.
+        let written = |it: &Persistence| if it.is_logged { it.files.len() } else { 1 };
+        let mut files = theirs.files.iter().take(written(&theirs));
+        let shares_data =
+            files.any(|it| ours.files.iter().take(written(&ours)).any(|own| own == it));
+        let ports = redis_ports_of_resource(own)?;
+        let shares_port = redis_ports_in_config(&theirs.config)?
+            .iter()
+            .any(|it| ports.contains(it));
+        Some(ours.config != theirs.config && !shares_data && !shares_port)
+    };
+    is_apart() == Some(true)
+}
+
+/// Whether the unit starts a Redis Sentinel that monitors only other Redis servers, judging by their ports. `own` holds the parameters of
+/// the cluster's Redis resource.
+pub(super) fn is_unrelated_sentinel(own: &Parameters, unit: &Unit) -> bool {
+    let text = redis_config_path(unit).and_then(|it| read_text(Path::new(it)).ok());
+    let Some((text, ports)) = text.zip(redis_ports_of_resource(own)) else {
+        return false;
+    };
+    let watched = text
+        .lines()
+        .filter_map(|line| match *Vec::from_iter(line.split_whitespace()) {
+            [
+                "sentinel",
+                "monitor" | "known-replica" | "known-slave",
+                _,
+                _,
+                port,
+                ..,
+            ] => Some(port.to_owned()),
+            _ => None,
+        });
+    let watched = Vec::from_iter(watched);
+    !watched.is_empty() && !watched.iter().any(|it| ports.contains(it))
+}
+
+fn redis_config_path(unit: &Unit) -> Option<&str> {
+    unit.arguments()
+        .into_iter()
+        .next()
+        .filter(|it| it.starts_with('/'))
+}
+
+fn redis_ports_of_resource(own: &Parameters) -> Option<Vec<String>> {
+    let mut ports = redis_ports_in_config(&Persistence::of(own).ok()?.config)?;
+    ports.extend(own.get("port").cloned());
+    Some(ports)
+}
+
+fn redis_ports_in_config(config: &Path) -> Option<Vec<String>> {
+    let all = redis::directives(config, |it| read_text(it).ok())?;
+    let ports = [("port", "6379"), ("tls-port", "0")].map(|(name, usual)| {
+        let last = all.iter().rfind(|it| it.0.eq_ignore_ascii_case(name));
+        last.map_or(usual, |it| &it.1).to_owned()
+    });
+    Some(ports.into_iter().filter(|it| it != "0").collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    #[test]
+    fn a_redis_or_a_sentinel_is_unrelated_only_with_other_ports_and_data() {
+        let dir = tempfile::tempdir().unwrap();
+        let [ours, theirs] = ["ours", "theirs"].map(|it| dir.path().join(it).display().to_string());
+        fs::write(&ours, "port 6380\ndir /srv/shop").unwrap();
+        let own = [("config", ours.as_str()), ("user", "root")];
+        let own = Parameters::from(own.map(|(name, it)| (name.to_owned(), it.to_owned())));
+        let unit = Unit::described(&format!(
+            "ExecStart={{ path=/bin/redis ; argv[]=/bin/redis {theirs} --daemonize no ; pid=0 }}"
+        ));
+        assert!(!is_unrelated_redis(&own, &unit), "its file cannot be read");
+        for (text, is_other) in [
+            ("dir /var/lib/redis", true),
+            ("dir /srv/shop\ndbfilename other.rdb", true),
+            ("dir /srv/shop", false),
+            ("port 6380", false),
+            ("port 0\ntls-port 6380", false),
+        ] {
+            fs::write(&theirs, text).unwrap();
+            assert_eq!(is_unrelated_redis(&own, &unit), is_other, "{text}");
+        }
+        for (port, is_other) in [(6379, true), (6380, false)] {
+            fs::write(&theirs, format!("sentinel monitor a 192.0.2.1 {port} 2")).unwrap();
+            assert_eq!(is_unrelated_sentinel(&own, &unit), is_other);
+        }
+    }
+
+    #[test]
+    fn an_enabled_sentinel_is_found_under_the_name_that_its_distribution_gives_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let wants = folder.path().join("multi-user.target.wants");
+        fs::create_dir(&wants).unwrap();
+        let enabled = [
+            "redis-sentinel",
+            "redis-sentinel@shop",
+            "redis6-sentinel",
+            "sentinel",
+            "sentinel_26379",
+            "valkey-sentinel",
+        ];
+        for unit in enabled
+            .iter()
+            .chain(&["redis-server", "sentinelone", "sentinel-agent"])
+        {
+            fs::write(wants.join(format!("{unit}.service")), "").unwrap();
+        }
+        fs::write(folder.path().join("valkey-sentinel@disabled.service"), "").unwrap();
+        assert_eq!(enabled_sentinel_units(folder.path()), enabled);
+    }
+
+    #[test]
+    fn a_unit_is_named_after_the_configuration_file() {
+        let with = |path| named_after(Some(path)).join(" ");
+        assert_eq!(
+            with("/etc/redis/shop.conf"),
+            "redis-server redis redis@shop"
+        );
+        assert!(with("/etc/valkey/default.conf").ends_with("valkey valkey@default"));
+    }
+}
