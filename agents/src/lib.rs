@@ -15,12 +15,14 @@ pub mod data;
 pub mod hang;
 mod interfaces;
 mod listening;
+pub mod mariadb;
 pub mod notify;
 mod observe;
 mod outlook;
 pub mod postgresql;
 pub mod probe;
 mod programs;
+mod readers;
 mod record;
 pub mod redis;
 mod route;
@@ -54,6 +56,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
             .map_err(Failure::from),
         ["redis", action] => redis::run(action, &call),
         ["postgresql", action] => postgresql::run(action, &call),
+        ["mariadb", action] => mariadb::run(action, &call),
         ["observe", kind] => observe::report(kind, &call),
         ["forget", _] => observe::forget(&call),
         _ => Err(Failure::new(

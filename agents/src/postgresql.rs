@@ -58,7 +58,7 @@ pub const READERS: &str = "readers";
 pub const RESTART: &str = "restart";
 
 /// What follows the id of the primitive in the name of the node attribute with the score of an address for readers.
-pub const READABLE: &str = "-readable";
+pub const READABLE: &str = crmd_core::copies::READABLE;
 
 /// Returns the value of the parameter [`SETTINGS`] with one setting changed, or removed.
 ///

@@ -150,7 +150,10 @@ fn finish(mut child: Child, until: Instant) -> Result<String, Mishap> {
     let [stdout, stderr] = readers.map(|reader| reader.join().unwrap_or_default());
     match child.wait() {
         Ok(status) if status.success() => Ok(stdout),
-        Ok(status) if stderr.trim().is_empty() => Err(Mishap::Failed(status.to_string())),
+        Ok(status) if stderr.trim().is_empty() => Err(Mishap::Failed(match stdout.trim() {
+            "" => status.to_string(),
+            text => format!("{status}: {}", in_one_line(text)),
+        })),
         Ok(_) => Err(Mishap::Failed(in_one_line(&stderr))),
         Err(error) => Err(Mishap::Failed(error.to_string())),
     }

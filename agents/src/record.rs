@@ -1,4 +1,4 @@
-//! The cluster's record of the current copies of a database. The agents for PostgreSQL and for Redis promote no other copy.
+//! The cluster's record of the current copies of a database. The agents for PostgreSQL, Redis and MariaDB promote no other copy.
 
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
@@ -9,7 +9,7 @@ pub(crate) const PROPERTY: &str = "-copies";
 pub(crate) type Nodes = BTreeSet<String>;
 
 /// The primary and each standby named here hold every commit of PostgreSQL that was acknowledged in this lineage, or every write to
-/// Redis that all of them have confirmed.
+/// Redis that all of them have confirmed. A standby of MariaDB holds every such commit together with the other acknowledgers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Record {
     /// The node that was promoted last.
@@ -18,7 +18,7 @@ pub(crate) struct Record {
     /// Copies of one lineage can follow each other, if need be after a rewind. A new one begins when a person chooses a copy, and
     /// when PostgreSQL gives a timeline's number twice.
     pub(crate) lineage: u64,
-    /// The primary's timeline. For Redis, it counts the promotions.
+    /// The primary's timeline. For Redis and MariaDB, it counts the promotions.
     pub(crate) timeline: u32,
     /// Grows with every change, and is at least the time of the last promotion in milliseconds since the epoch. So of two records
     /// that went on from the same one without each other, the later promotion counts.
@@ -26,19 +26,23 @@ pub(crate) struct Record {
     /// A position in the write-ahead log that all these copies have reached. One that is behind it was restored from a backup. For
     /// Redis, it is the offset of the last write, if the record is sealed.
     pub(crate) position: u64,
-    /// The database's system identifier, or the lineage of Redis. It is 0 until the copy that a person has chosen is promoted.
+    /// The database's system identifier, the lineage of Redis, or a random number for MariaDB. It is 0 until the copy that a person has chosen is promoted.
     pub(crate) system: u64,
     /// The primary's port.
     pub(crate) port: u16,
     /// The position before which the archive had the whole log when the primary was stopped, or 0. A promotion clears it.
     pub(crate) archived: u64,
-    /// The replication id of a primary of Redis, and the one that it continues.
+    /// The replication id of a primary of Redis, and the one that it continues. For MariaDB, the first is the `server_id`.
     pub(crate) history: String,
     pub(crate) parent: String,
-    /// A primary of Redis has been demoted in order, so nothing was written after the position.
+    /// A primary of Redis or MariaDB has been demoted in order, so nothing was written after the position.
     pub(crate) is_sealed: bool,
     /// The primary of Redis has said that it keeps nothing on its disk.
     pub(crate) is_volatile: bool,
+    /// The replicas of MariaDB that may acknowledge a commit. The standbys are among them.
+    pub(crate) acknowledgers: Nodes,
+    /// MariaDB's position, which a copy must have reached before it is promoted.
+    pub(crate) gtid: String,
 }
 
 impl Record {
@@ -104,7 +108,8 @@ pub(crate) fn wall_ms() -> u64 {
 
 impl fmt::Display for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let standbys = Vec::from_iter(self.standbys.iter().map(String::as_str)).join(",");
+        let list = |nodes: &Nodes| Vec::from_iter(nodes.iter().map(String::as_str)).join(",");
+        let (standbys, acknowledgers) = (list(&self.standbys), list(&self.acknowledgers));
         write!(
             f,
             "primary={} standbys={standbys} lineage={} timeline={} serial={} position={} system={} port={}",
@@ -125,6 +130,11 @@ impl fmt::Display for Record {
             (!self.parent.is_empty(), format!(" parent={}", self.parent)),
             (self.is_sealed, " sealed=true".to_owned()),
             (self.is_volatile, " volatile=true".to_owned()),
+            (
+                !acknowledgers.is_empty(),
+                format!(" acknowledgers={acknowledgers}"),
+            ),
+            (!self.gtid.is_empty(), format!(" gtid={}", self.gtid)),
         ];
         let mut present = optional.iter().filter(|(is_present, _)| *is_present);
         present.try_for_each(|(_, field)| f.write_str(field))
@@ -144,11 +154,15 @@ impl FromStr for Record {
         if text.contains(['\'', '"']) {
             return Err(());
         }
-        let standbys: String = field(text, "standbys")?;
-        let standbys = standbys.split(',').filter(|node| !node.is_empty());
+        let nodes = |list: String| {
+            list.split(',')
+                .filter(|node| !node.is_empty())
+                .map(str::to_owned)
+                .collect()
+        };
         Ok(Self {
             primary: field(text, "primary")?,
-            standbys: standbys.map(str::to_owned).collect(),
+            standbys: nodes(field(text, "standbys")?),
             lineage: field(text, "lineage")?,
             timeline: field(text, "timeline")?,
             serial: field(text, "serial")?,
@@ -160,6 +174,8 @@ impl FromStr for Record {
             parent: field(text, "parent").unwrap_or_default(),
             is_sealed: field(text, "sealed").unwrap_or(false),
             is_volatile: field(text, "volatile").unwrap_or(false),
+            acknowledgers: nodes(field(text, "acknowledgers").unwrap_or_default()),
+            gtid: field(text, "gtid").unwrap_or_default(),
         })
     }
 }
@@ -187,6 +203,8 @@ pub(crate) mod tests {
             parent: "3c".to_owned(),
             is_sealed: true,
             is_volatile: true,
+            acknowledgers: nodes("b c d"),
+            gtid: "0-7-10,1-7-2".to_owned(),
             ..record()
         };
         for record in [record(), Record::chosen("a", None, 3), sealed] {

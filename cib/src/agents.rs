@@ -57,6 +57,10 @@ pub enum Capability {
     HandsOverInDemotion,
     /// The agent itself knows which copies are current, so the other copies can fail over while a healthy replica is being stopped.
     FailsOverWhileReplicaStops,
+    /// The agent gives no replica a promotion score while there is a primary. The replicas elect a successor once the primary is gone.
+    ScoresOnlyWithoutPrimary,
+    /// By default, the agent starts its server through a wrapper that restarts the server after a crash. The value is the server's own program.
+    WrapsServer(&'static str),
 }
 
 /// Stands for every provider, because people copy agents into a folder of their own.
@@ -79,15 +83,18 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     ("systole", "check", &[AsksAsClient, WaitsWhenSilent, KeepsNoData]),
     ("systole", "notify", &[KeepsNoData]),
     // Databases and storage.
-    ("systole", "postgresql", &[WaitsForStandbys, SetsOldDataAside, ChangesServerSettings]),
-    ("systole", "postgresql redis", &[WaitsWhenSilent, NeedsPromotionScore, ReportsCopies]),
-    ("systole", "postgresql redis", &[FailsOverWhileReplicaStops]),
-    ("systole", "redis", &[NamesItsProcess, HandsOverInDemotion]),
+    ("systole", "postgresql", &[ChangesServerSettings]),
+    ("systole", "postgresql mariadb", &[WaitsForStandbys, SetsOldDataAside]),
+    ("systole", "postgresql redis mariadb", &[WaitsWhenSilent, NeedsPromotionScore, ReportsCopies]),
+    ("systole", "postgresql redis mariadb", &[FailsOverWhileReplicaStops]),
+    ("systole", "redis mariadb", &[NamesItsProcess, HandsOverInDemotion]),
     ("heartbeat", "redis", &[NeedsPromotionScore]),
     (ANY, "redis", &[IsObservedWith("redis-cli info replication"), ScoresAnyCopy]),
     (ANY, "SAPHana*", &[NotesUnder(&crate::notes::OF_HANA)]),
     (ANY, "pgsql", &[IsObservedWith("psql")]),
     (ANY, "pgsql pgsqlms galera mysql mariadb SAPHana*", &[SpeaksForOthers]),
+    ("heartbeat", "mariadb", &[ScoresOnlyWithoutPrimary]),
+    ("heartbeat", "mariadb mysql", &[WrapsServer("/usr/sbin/mariadbd")]),
     (ANY, "drbd", &[IsObservedWith("drbdsetup status")]),
     // Addresses, routes, proxies, web servers and observers.
     ("systole", "vip hetzner-failover-ip ipvs ping health HealthCPU attribute ClusterMon Dummy compare rolling", &[KeepsNoData]),

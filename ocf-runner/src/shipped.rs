@@ -17,6 +17,7 @@ pub const SHIPPED: &[(&str, &str)] = &[
     ("systole/hetzner-failover-ip", FAILOVER_IP),
     ("systole/ipvs", IPVS),
     ("systole/job", JOB),
+    ("systole/mariadb", MARIADB),
     ("systole/notify", NOTIFY),
     ("systole/ping", PING),
     ("systole/postgresql", POSTGRESQL),
@@ -56,6 +57,7 @@ const FAILOVER_IP: &str = include_str!("../../agents/ocf/systole/hetzner-failove
 const IPVS: &str = include_str!("../../agents/ocf/systole/ipvs");
 const JOB: &str = include_str!("../../agents/ocf/systole/job");
 const NOTIFY: &str = include_str!("../../agents/ocf/systole/notify");
+const MARIADB: &str = include_str!("../../agents/ocf/systole/mariadb");
 const PING: &str = include_str!("../../agents/ocf/systole/ping");
 const POSTGRESQL: &str = include_str!("../../agents/ocf/systole/postgresql");
 const REDIS: &str = include_str!("../../agents/ocf/systole/redis");

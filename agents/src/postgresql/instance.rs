@@ -8,7 +8,6 @@ use super::{
     rules::{
         advice::Hints,
         copy::Copy,
-        readers,
         record::{Nodes, Record},
         replay::{Replay, Sample},
     },
@@ -22,6 +21,7 @@ use crate::{
     hang::{self, Activity},
     interfaces,
     programs::{self, Mishap, Owner, in_seconds},
+    readers,
 };
 use crmd_core::copies::{self, Advice, Report};
 use ocf_runner::OcfCode;

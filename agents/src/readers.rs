@@ -1,10 +1,9 @@
 //! Decides which copy gets the address for readers.
 
-use crmd_core::copies::{Report, State};
+use crmd_core::copies::{
+    READERS_ON_PRIMARY as PRIMARY, READERS_ON_STANDBY as STANDBY, Report, State,
+};
 
-/// The scores of a standby that is up to date, and of the primary, which serves the readers if there is no such standby.
-const STANDBY: &str = "1000";
-const PRIMARY: &str = "1";
 /// A standby that is further behind is not up to date.
 const MOST_LAG_BYTES: u64 = 16 << 20;
 

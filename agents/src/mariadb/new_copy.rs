@@ -1,0 +1,282 @@
+//! Replaces the data directory with a new copy from the primary. That may take hours, so a process of its own does it, and monitors
+//! report on it. The old data is set aside, and only when the new copy is complete.
+
+use super::{
+    account,
+    directory::Directory,
+    options::Options,
+    server::{self, Server},
+    settings::{BACKUP, Settings, UNPACK, option},
+    sql::{Session, literal},
+    state::{Setback, State},
+    transfer::Download,
+};
+use crate::{
+    call::{Call, Failure},
+    programs::{self, in_seconds},
+    record::Record,
+    scratch::{self, Locked, now_ms},
+};
+use crmd_core::copies::{self, Report};
+use process::remains::Process;
+use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
+use serde::{Deserialize, Serialize};
+use std::{
+    io::Write as _,
+    os::unix::process::CommandExt as _,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+/// The agent's action that does the work.
+pub(super) const ACTION: &str = "fetch-copy";
+
+/// The pause after a failed attempt. It doubles each time, because every attempt makes the primary read all its data.
+const FIRST_PAUSE_MS: u64 = 3_000;
+const LONGEST_PAUSE_MS: u64 = 600_000;
+/// A new copy must leave this much room, for the logs that its server writes.
+const SPARE_BYTES: u64 = 256 << 20;
+/// The time for a step whose duration depends on the size of the database.
+const DAYS_S: u64 = 7 * 86_400;
+/// The file in which a backup has its position, with the name that it has from MariaDB 11.1 on and with the one before.
+const POSITION_FILES: [&str; 2] = ["mariadb_backup_binlog_info", "xtrabackup_binlog_info"];
+
+/// What the worker is to do, and what it has to say.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Job {
+    host: String,
+    record: String,
+    percent: u8,
+    outcome: Option<Result<(), String>>,
+}
+
+fn job_file(call: &Call) -> PathBuf {
+    scratch::file::<State>(call, ACTION)
+}
+
+/// Starts the worker, which fetches a copy from the record's primary at this address.
+pub(super) fn begin(
+    call: &Call,
+    state: &mut Locked<State>,
+    host: &str,
+    record: &Record,
+) -> Result<Report, String> {
+    let job = Job {
+        host: host.to_owned(),
+        record: record.to_string(),
+        ..Job::default()
+    };
+    scratch::write(&job_file(call), &job)?;
+    state.fetcher = Some(spawn(ACTION)?);
+    state.save()?;
+    Ok(report(&job))
+}
+
+/// Runs an action of the agent in the background, as the leader of a process group.
+pub(super) fn spawn(action: &str) -> Result<Process, String> {
+    let mut worker = Command::new("/proc/self/exe");
+    worker.arg0("systole").args(["agent", "mariadb", action]);
+    worker
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    // With the mark, the worker would be taken for a part of the operation that has started it.
+    let child = worker
+        .env_remove(process::MARK_VARIABLE)
+        .process_group(0)
+        .spawn();
+    let child = child.map_err(|error| format!("cannot start the action {action}: {error}"))?;
+    Process::with_id(child.id().cast_signed())
+        .ok_or_else(|| format!("the action {action} has ended at once"))
+}
+
+/// Ends a worker and what it has started.
+pub(super) fn cancel(worker: &mut Option<Process>) {
+    let Some(worker) = worker.take() else {
+        return;
+    };
+    let is_reused = Process::with_id(worker.id()).is_some_and(|now| now != worker);
+    if let Some(group) = Pid::from_raw(worker.id()).filter(|_| !is_reused) {
+        // The group may be gone.
+        let _ = kill_process_group(group, Signal::KILL);
+        programs::wait(in_seconds(1), || {
+            !worker.is_alive() || test_kill_process_group(group).is_err()
+        });
+    }
+}
+
+/// Returns the report on a copy that is being fetched, and notes the outcome of one that has ended. `record` is the record of the
+/// primary that serves. A copy from any other primary is given up, because it may have commits that the successor lacks.
+pub(super) fn progress(call: &Call, state: &mut State, record: Option<&Record>) -> Option<Report> {
+    let is_alive = state.fetcher?.is_alive();
+    let job: Job = scratch::read(&job_file(call));
+    let source = job.record.parse::<Record>().unwrap_or_default();
+    let is_from_primary = record.is_some_and(|it| it.history == source.history);
+    if is_alive && is_from_primary {
+        return Some(report(&job));
+    }
+    cancel(&mut state.fetcher);
+    state.cannot_truncate = false;
+    state.unproven_copies += u32::from(job.outcome == Some(Ok(())));
+    let outcome = job
+        .outcome
+        .unwrap_or_else(|| Err("the copying was interrupted".to_owned()));
+    state.setback = outcome
+        .err()
+        .filter(|_| is_from_primary)
+        .map(|text| Setback {
+            text,
+            count: state.setback.as_ref().map_or(0, |last| last.count + 1),
+            at_ms: now_ms(),
+        });
+    None
+}
+
+fn report(job: &Job) -> Report {
+    let mut report = Report::of(copies::State::Copying);
+    report.percent = Some(job.percent);
+    report
+}
+
+/// Whether so many new copies in a row could not follow the primary that a person has to look. Each one sets a whole database aside.
+pub(super) fn is_futile(state: &State) -> bool {
+    state.unproven_copies >= 3
+}
+
+/// Returns why the last attempt has failed, until it is time for the next.
+pub(super) fn setback(state: &State) -> Option<String> {
+    let last = state.setback.as_ref()?;
+    let pause_ms = LONGEST_PAUSE_MS.min(FIRST_PAUSE_MS << last.count.min(10));
+    (now_ms() < last.at_ms + pause_ms).then(|| last.text.clone())
+}
+
+/// The worker. It does nothing unless the operation that has started it has also recorded it.
+pub(super) fn work(call: &Call) -> Result<(), Failure> {
+    let recorded = Locked::<State>::take(call)?.fetcher;
+    if recorded.is_none_or(|it| it.id().cast_unsigned() != std::process::id()) {
+        return Ok(());
+    }
+    let (settings, file) = (Settings::of(call)?, job_file(call));
+    let (mut job, new): (Job, _) = (scratch::read(&file), settings.beside("new-copy"));
+    let outcome = replace(&settings, &new, &mut job, &file);
+    job.outcome = Some(outcome.and(Directory::at(&settings, &new).discard()));
+    Ok(scratch::write(&file, &job)?)
+}
+
+fn replace(settings: &Settings, new: &Path, job: &mut Job, job_file: &Path) -> Result<(), String> {
+    let directory = Directory::at(settings, new);
+    directory.discard()?;
+    directory.create(0o700)?;
+    download(settings, new, job, job_file)?;
+    let mut prepare = settings.command(&settings.tool(BACKUP)?);
+    prepare.arg("--prepare").arg(option("target-dir", new));
+    let prepared = settings.owner.output(&mut prepare, in_seconds(DAYS_S));
+    prepared.map_err(|why| {
+        format!(
+            "mariadb-backup cannot prepare the copy: {}",
+            last_words(&String::from(why))
+        )
+    })?;
+    let info = POSITION_FILES
+        .iter()
+        .find_map(|name| directory.text(name).ok());
+    let info = info.ok_or("the copy does not say at which position it was made")?;
+    let position = position_of(&info, settings, job)?;
+    directory.note(|notes| {
+        notes.record.clone_from(&job.record);
+        notes.copied_at = Some(position);
+    })?;
+    directory.sync()?;
+    while let Some(packaged) = Server::find(settings, None) {
+        // A large server takes several attempts to shut down.
+        let _ = server::end_packaged(&packaged);
+    }
+    Directory::of(settings).replace_with(new, &Options::read(settings)?)
+}
+
+/// Asks the primary for the GTID position of the place in its binary log that a backup names. The backup's own GTID position is wrong if
+/// the primary has had another `server_id` at its last commit.
+fn position_of(info: &str, settings: &Settings, job: &Job) -> Result<String, String> {
+    let (record, mut words) = (
+        job.record.parse::<Record>().unwrap_or_default(),
+        info.split_whitespace(),
+    );
+    let (file, offset) = (
+        words.next().unwrap_or_default(),
+        words.next().unwrap_or_default(),
+    );
+    let query = format!(
+        "SELECT position FROM (SELECT BINLOG_GTID_POS({}, {}) AS position) AS backup WHERE position IS NOT NULL AND @@global.server_id = {}",
+        literal(file),
+        literal(offset),
+        literal(&record.history)
+    );
+    let until = in_seconds(600);
+    let session = Session::remote(
+        (&job.host, record.port),
+        account::USER,
+        &settings.password,
+        until,
+    );
+    let rows = session.and_then(|mut it| it.rows(&query, until));
+    let mut rows = rows.map_err(|why| {
+        format!(
+            "cannot ask the primary for the copy's position: {}",
+            String::from(why)
+        )
+    })?;
+    let row = rows
+        .pop()
+        .ok_or_else(|| format!("the primary no longer has the binary log {file}"))?;
+    Ok(row.text("position").to_owned())
+}
+
+fn download(settings: &Settings, new: &Path, job: &mut Job, job_file: &Path) -> Result<(), String> {
+    let mut download = Download::begin(&job.host, settings)?;
+    let expected = download.expected_bytes;
+    if Directory::of(settings)
+        .room()
+        .is_some_and(|free| free < expected + SPARE_BYTES)
+    {
+        let datadir = settings.datadir.display();
+        return Err(format!(
+            "there is no room beside {datadir}, whose present data is never deleted"
+        ));
+    }
+    let mut unpack = settings.owner.command(&settings.tool(UNPACK)?);
+    unpack.arg("-x").arg("-C").arg(new);
+    let unpack = unpack
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped());
+    let mut child = settings.owner.spawn(unpack)?;
+    let (mut input, mut done) = (child.stdin.take().ok_or("mbstream has no input")?, 0);
+    while let Some(chunk) = download.next_chunk()? {
+        if input.write_all(&chunk).is_err() {
+            break;
+        }
+        done += chunk.len() as u64;
+        let percent = u8::try_from((done * 100 / expected.max(1)).min(99)).unwrap_or(99);
+        if std::mem::replace(&mut job.percent, percent) != percent {
+            scratch::write(job_file, job)?;
+        }
+    }
+    drop(input);
+    let output = child
+        .wait_with_output()
+        .map_err(|error| error.to_string())?;
+    match output.status.success() && download.is_complete {
+        true => Ok(()),
+        false => Err(format!(
+            "mbstream cannot unpack the copy: {}",
+            last_words(&String::from_utf8_lossy(&output.stderr))
+        )),
+    }
+}
+
+/// The end of a program's messages, where it says why it has failed.
+pub(super) fn last_words(messages: &str) -> String {
+    let words = Vec::from_iter(messages.split_whitespace());
+    words[words.len().saturating_sub(40)..].join(" ")
+}

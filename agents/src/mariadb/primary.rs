@@ -1,0 +1,328 @@
+//! Keeps the primary's wait for replicas and the cluster's record in step.
+
+use super::{
+    account, events,
+    facts::{Counters, Facts},
+    instance::Instance,
+    new_copy, peers,
+    rules::{
+        acknowledgers::{self, LARGEST_BACKLOG, Look, Step, Wait},
+        advice::Hints,
+    },
+    server::DURABILITY,
+    state::Leading,
+    transfer,
+};
+use crate::{
+    cluster::NEVER,
+    programs::in_seconds,
+    record::{Nodes, Record, wall_ms},
+    scratch::now_ms,
+};
+use crmd_core::copies::{Advice, Report, State};
+use std::{collections::BTreeMap, time::Duration};
+
+const SCORE: &str = "1000";
+/// How long a monitor waits for a replica. The next monitor asks again.
+const PATIENCE: Duration = Duration::from_millis(500);
+/// A replica reports before it enters the record. This is ample time for its report to arrive.
+const ABSENT_MS: u64 = 1_500;
+/// How often the record follows the position of a busy database. Each time is a change of the configuration.
+const ADVANCE_MS: u64 = 600_000;
+/// One operation takes at most so many steps: it distrusts, removes, requires and confirms.
+const MOST_STEPS: usize = 4;
+
+impl Instance<'_> {
+    /// Sees to a running primary.
+    pub(super) fn lead(&mut self, facts: &Facts) -> Result<(), String> {
+        let Some(mut record) = self.own_record(facts)? else {
+            return self.publish(NEVER, Report::of(State::Primary), Hints::default());
+        };
+        let mut problem = None;
+        for _ in 0..MOST_STEPS {
+            match self.step(&record, &mut problem) {
+                Ok(Some(next)) => record = next,
+                Ok(None) => break,
+                // A replica may have changed the record since it was read.
+                Err(text) => {
+                    eprintln!("{text}");
+                    record = self.own_record(facts)?.ok_or(text)?;
+                }
+            }
+        }
+        self.prepare().unwrap_or_else(|text| eprintln!("{text}"));
+        let reports = self.cluster()?.reports();
+        let is_wanted = reports.values().any(|it| it.state == State::Copying);
+        if is_wanted && !self.state.sender.is_some_and(|it| it.is_alive()) {
+            self.state.sender = Some(new_copy::spawn(transfer::ACTION)?);
+        }
+        self.report(facts, &record, problem)
+    }
+
+    /// Returns the record, if it names this run of the server as the primary.
+    fn own_record(&mut self, facts: &Facts) -> Result<Option<Record>, String> {
+        let me = self.me()?;
+        match self.record()? {
+            Some(chosen) if chosen.chooses(&me) => self.claim(&chosen, facts.server_id).map(Some),
+            record => {
+                Ok(record
+                    .filter(|it| it.primary == me && it.history == facts.server_id.to_string()))
+            }
+        }
+    }
+
+    /// Takes the next step, and returns the record after it. Returns nothing if no step has changed anything.
+    fn step(
+        &mut self,
+        record: &Record,
+        problem: &mut Option<Advice>,
+    ) -> Result<Option<Record>, String> {
+        let was_loosened = self.restore_settings(record)?;
+        if was_loosened.is_some() {
+            return Ok(was_loosened);
+        }
+        let counters = Counters::ask(self.session()?, "Rpl_semi_sync_master_", in_seconds(6))?;
+        let has_stranger = self.has_foreign_acknowledger(&counters)?;
+        if has_stranger {
+            let (service, me) = (self.cluster()?.service(), self.me()?);
+            *problem = Some(Advice::new(
+                format!(
+                    "A replica outside the cluster acknowledges the commits of {service} on {me}, so no other node could take over"
+                ),
+                "run SET GLOBAL rpl_semi_sync_slave_enabled=OFF on that replica, and restart its replication",
+            ));
+        }
+        let departed = self.departed(record)?;
+        let look = Look {
+            record,
+            commits_wait: counters.get("status") == 1,
+            // `KILL QUERY` lets a waiting commit succeed without an acknowledgement.
+            is_in_doubt: has_stranger
+                || self.leading().unacknowledged != Some(counters.get("no_tx")),
+            is_deserted: counters.get("clients") == 0 || self.is_overdue(record, &counters)?,
+            departed: &departed,
+        };
+        let is_old = look.commits_wait && wall_ms() >= record.serial + ADVANCE_MS;
+        let next = match acknowledgers::next(&look).or(is_old.then_some(Step::Confirm)) {
+            None => return Ok(None),
+            Some(Step::Release) => {
+                let alone = record.with_standbys(Nodes::new());
+                self.write(&alone)?;
+                self.run(&["SET GLOBAL rpl_semi_sync_master_enabled=0"])?;
+                self.leading().wait = None;
+                return Ok(Some(alone));
+            }
+            Some(Step::Distrust) => record.with_standbys(Nodes::new()),
+            Some(Step::Remove) => {
+                let staying = self.peers(&(&record.standbys - &departed))?;
+                let confirmed = peers::reaching(&staying, &self.facts()?.position, PATIENCE);
+                acknowledgers::without(record, &departed, &confirmed)
+            }
+            Some(Step::Require) => {
+                if !self.has_near_replica(record, problem)? {
+                    return Ok(None);
+                }
+                self.run(&["SET GLOBAL rpl_semi_sync_master_enabled=1"])?;
+                return Ok(Some(record.clone()));
+            }
+            Some(Step::Confirm) if has_stranger => return Ok(None),
+            Some(Step::Confirm) => {
+                // The count is older than the position, so any commit that later passes the replicas changes the count.
+                self.leading().unacknowledged = Some(counters.get("no_tx"));
+                let newcomers = &record.acknowledgers - &record.standbys;
+                let asked = if newcomers.is_empty() {
+                    &record.standbys
+                } else {
+                    &newcomers
+                };
+                let (asked, position) = (self.peers(asked)?, self.facts()?.position);
+                if newcomers.is_empty() && position.to_string() == record.gtid {
+                    return Ok(None);
+                }
+                let confirmed = peers::reaching(&asked, &position, PATIENCE);
+                match acknowledgers::with_confirmed(record, &confirmed, position.to_string()) {
+                    Some(next) => next.at(wall_ms()),
+                    None => return Ok(None),
+                }
+            }
+        };
+        self.write(&next).map(|()| Some(next))
+    }
+
+    /// Undoes changes of the settings on which the promise rests. Commits may have passed the replicas meanwhile, so the standbys leave
+    /// the record first. Returns the next record if anything was changed.
+    fn restore_settings(&mut self, record: &Record) -> Result<Option<Record>, String> {
+        let columns = DURABILITY
+            .map(|(name, _)| format!("@@global.{name} AS {name}"))
+            .join(", ");
+        let rows = self
+            .session()?
+            .rows(&format!("SELECT {columns}"), in_seconds(6))?;
+        let is_changed =
+            |(name, value): &&(&str, &str)| rows.iter().any(|it| it.text(name) != *value);
+        let changed = Vec::from_iter(DURABILITY.iter().filter(is_changed));
+        if changed.is_empty() {
+            return Ok(None);
+        }
+        let alone = record.with_standbys(Nodes::new());
+        self.write(&alone)?;
+        // The next steps switch the wait on again, with the restored settings.
+        self.run(&["SET GLOBAL rpl_semi_sync_master_enabled=0"])?;
+        for (name, value) in changed {
+            eprintln!("somebody has changed {name}, which the agent sets back to {value}");
+            self.run(&[&format!("SET GLOBAL {name}={value}")])?;
+        }
+        Ok(Some(alone))
+    }
+
+    /// Whether more replicas acknowledge than are logged in with the agent's account.
+    fn has_foreign_acknowledger(&mut self, counters: &Counters) -> Result<bool, String> {
+        let query = "SELECT user FROM information_schema.processlist WHERE command = 'Binlog Dump'";
+        let replicas = self.session()?.rows(query, in_seconds(6))?;
+        let own = replicas
+            .iter()
+            .filter(|it| it.text("user") == account::USER)
+            .count();
+        Ok(own < replicas.len() && counters.get("clients") > own as u64)
+    }
+
+    /// The acknowledgers that say that they have stopped acknowledging, or whose instances no longer run.
+    fn departed(&mut self, record: &Record) -> Result<Nodes, String> {
+        let reports = self.cluster()?.reports();
+        let (mut departed, mut absent) = (Nodes::new(), Nodes::new());
+        for node in &record.acknowledgers {
+            match reports.get(node).map(Hints::of) {
+                None => absent.insert(node.clone()),
+                Some(hints) => {
+                    hints.departed_at == Some(record.serial) && departed.insert(node.clone())
+                }
+            };
+        }
+        let known = self.leading().absent.take();
+        let known = known.filter(|(nodes, serial, _)| (nodes, *serial) == (&absent, record.serial));
+        let since_ms = known.map_or(now_ms(), |(_, _, ms)| ms);
+        self.leading().absent =
+            (!absent.is_empty()).then(|| (absent.clone(), record.serial, since_ms));
+        for node in absent
+            .into_iter()
+            .filter(|_| now_ms() >= since_ms + ABSENT_MS)
+        {
+            // A node that is cut off only from the cluster has no report, but still acknowledges until it is fenced.
+            let answer = self.peer(&node, record.port)?.ask(PATIENCE, |_| true);
+            if !answer.is_ok_and(|it| it.facts.link.is_some_and(|link| link.has_receiver)) {
+                departed.insert(node);
+            }
+        }
+        Ok(departed)
+    }
+
+    /// Whether a commit has waited too long. An acknowledgement that was lost is never repeated, so that can happen with healthy replicas.
+    fn is_overdue(&mut self, record: &Record, counters: &Counters) -> Result<bool, String> {
+        let (known, acknowledged) = (self.leading().wait.take(), counters.get("yes_tx"));
+        if counters.get("wait_sessions") == 0 {
+            return Ok(false);
+        }
+        let Some(mut wait) = known.filter(|it| it.acknowledged == acknowledged) else {
+            self.leading().wait = Some(Wait::begin(acknowledged, now_ms()));
+            return Ok(false);
+        };
+        let answers = peers::ask_all(&self.peers(&record.acknowledgers)?, PATIENCE, |_| true);
+        let places = answers
+            .into_iter()
+            .filter_map(|(node, it)| Some((node, it.facts.link?.place)));
+        let is_overdue = wait.is_overdue(BTreeMap::from_iter(places), now_ms());
+        self.leading().wait = Some(wait);
+        Ok(is_overdue)
+    }
+
+    /// Whether an acknowledger has caught up, or is near and still receives, so that it would not hold up commits for long.
+    fn has_near_replica(
+        &mut self,
+        record: &Record,
+        problem: &mut Option<Advice>,
+    ) -> Result<bool, String> {
+        let (replicas, position) = (self.peers(&record.acknowledgers)?, self.facts()?.position);
+        let received = |facts: &Facts| {
+            facts
+                .link
+                .as_ref()
+                .filter(|it| it.is_connected)?
+                .received
+                .clone()
+        };
+        let first = peers::ask_all(&replicas, PATIENCE, |_| true);
+        if let (Some((node, replica)), true) = (replicas.first_key_value(), first.is_empty()) {
+            let (service, me, port) = (self.cluster()?.service(), self.me()?, replica.port);
+            *problem = Some(Advice::new(
+                format!(
+                    "The primary of {service} on {me} gets no answer from its replica on {node}, so commits are acknowledged with a single copy, and no other node could take over"
+                ),
+                format!("let {me} reach port {port} on {node}"),
+            ));
+        }
+        Ok(first.iter().any(|(node, answer)| {
+            let Some(before) = received(&answer.facts) else {
+                return false;
+            };
+            let has_moved = |facts: &Facts| received(facts).is_some_and(|it| it != before);
+            let moves = || {
+                replicas[node]
+                    .ask(PATIENCE, has_moved)
+                    .is_ok_and(|it| has_moved(&it.facts))
+            };
+            before.covers(&position)
+                || before.count() + LARGEST_BACKLOG >= position.count() && moves()
+        }))
+    }
+
+    pub(super) fn report(
+        &mut self,
+        facts: &Facts,
+        record: &Record,
+        mut problem: Option<Advice>,
+    ) -> Result<(), String> {
+        let (service, me) = (self.cluster()?.service(), self.me()?);
+        let noted = self.directory().note(|it| it.record = record.to_string());
+        let noted = noted.and_then(|()| self.note_disabled_events());
+        noted.unwrap_or_else(|text| eprintln!("{text}"));
+        let has_others =
+            self.call.meta("clone_max") != Some("1") && self.cluster()?.nodes().len() > 1;
+        if facts.is_read_only {
+            problem = Some(Advice::new(
+                format!(
+                    "The primary of {service} on {me} REFUSES WRITES, because somebody has switched read_only on"
+                ),
+                format!(
+                    "if that is not intended, run on {me}: mariadb -e 'SET GLOBAL read_only=OFF'"
+                ),
+            ));
+        }
+        if self.directory().is_wiped() {
+            problem = Some(Advice::new(
+                format!(
+                    "The files of the primary of {service} on {me} have been DELETED, and no other copy can take over"
+                ),
+                "do not stop that server; save what it can still read with mariadb-dump",
+            ));
+        }
+        let mut report = Report::of(State::Primary);
+        report.problem = problem.or_else(|| {
+            (record.standbys.is_empty() && has_others).then(|| Advice::new(
+                format!("The primary of {service} on {me} has no synchronous replica: commits are acknowledged with a single copy, and no other node could take over"),
+                format!("bring a replica back, or wait for one that is catching up; see where they run: systole explain {service}"),
+            ))
+        });
+        self.publish(SCORE, report, Hints::default())
+    }
+
+    /// Notes which events are disabled. The primary's next report tells the other copies.
+    pub(super) fn note_disabled_events(&mut self) -> Result<(), String> {
+        // The table of events is missing for a moment while a dump is loaded.
+        let disabled = events::disabled(self.session()?)?;
+        self.directory().note(|it| it.disabled_events = disabled)
+    }
+
+    fn leading(&mut self) -> &mut Leading {
+        self.state.run.leading.get_or_insert_default()
+    }
+}

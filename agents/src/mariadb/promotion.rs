@@ -1,0 +1,261 @@
+//! Makes the copy on this node the primary, after it has got every acknowledged commit.
+
+use super::{
+    directory::Content,
+    events,
+    facts::Facts,
+    instance::{Found, Instance},
+    new_copy,
+    options::Options,
+    peers::{self, Answer},
+    relay::Drained,
+    replica::Occasion,
+    rules::{
+        gtid::Position,
+        succession::{self, Obstacle, Primary},
+    },
+    server::{self, Server},
+    state::Leading,
+};
+use crate::{
+    call::Failure,
+    programs::{MOMENT, in_seconds},
+    record::{Record, wall_ms},
+    scratch::now_ms,
+};
+use std::{
+    collections::BTreeMap,
+    thread,
+    time::{Duration, Instant},
+};
+
+/// How long a successor waits for the answer of another copy.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// What a successor still needs.
+pub(super) struct Need {
+    due: Position,
+    /// The copy that has the transactions which the successor lacks.
+    source: Option<Answer>,
+}
+
+impl Instance<'_> {
+    pub(super) fn promote(&mut self) -> Result<(), Failure> {
+        if let Err(text) = self.take_over() {
+            if !self.is_primary() {
+                // Otherwise this copy might keep the best score, and no other would be tried.
+                self.state.failed_promotion = Some((text.clone(), now_ms()));
+                let found = self.glance();
+                let _ = self.tend(found, Occasion::BeforePromotion);
+            }
+            return Err(text.into());
+        }
+        (self.state.has_crashed, self.state.failed_promotion) = (false, None);
+        let led = self.facts().and_then(|facts| self.report_promotion(&facts));
+        led.unwrap_or_else(|text| eprintln!("{text}"));
+        Ok(())
+    }
+
+    fn take_over(&mut self) -> Result<(), String> {
+        let me = self.me()?;
+        if self.is_on_remote_node()? {
+            return Err(format!(
+                "{me} is a remote node, which cannot record a promotion"
+            ));
+        }
+        let record = self.record()?.filter(|it| it.holds(&me));
+        let record = record.ok_or_else(|| explain(&me, &Obstacle::NotCurrent))?;
+        self.await_server(&record)?;
+        if self.is_primary() {
+            return Ok(());
+        }
+        self.prepare()?;
+        // A reader's lock could keep the server from applying its relay log.
+        self.disconnect_clients()?;
+        let until = self.call.after_percent(80);
+        match self.drain(until)? {
+            Drained::Fully => {}
+            // A person has accepted whatever this copy lacks.
+            _ if record.chooses(&me) => self.run(&["STOP SLAVE", "RESET SLAVE ALL"])?,
+            Drained::Partly => {
+                return Err(format!(
+                    "the copy on {me} has not applied its relay log in time"
+                ));
+            }
+            Drained::Diverged(why) => return Err(format!("the copy on {me} has diverged: {why}")),
+        }
+        let (server_id, first_until) = (server::new_id()?, in_seconds(10).min(until));
+        loop {
+            let record = self.record()?.unwrap_or_default();
+            self.complete(&record, until)?;
+            match self.claim(&record, server_id) {
+                Ok(_) => return self.open(server_id),
+                // The claim has taken effect, although its answer was lost.
+                Err(_)
+                    if self
+                        .record()?
+                        .is_some_and(|it| it.history == server_id.to_string()) => {}
+                Err(text) if Instant::now() >= first_until => return Err(text),
+                Err(_) => thread::sleep(5 * MOMENT),
+            }
+        }
+    }
+
+    /// Starts the server of the last primary, or of a chosen copy, with all that it has in its log. Waits until the server answers.
+    fn await_server(&mut self, record: &Record) -> Result<(), String> {
+        let (me, until) = (self.me()?, self.call.after_percent(80));
+        if self.server().is_none() {
+            if record.primary != me {
+                return Err(server::why_ended(&self.settings));
+            }
+            new_copy::cancel(&mut self.state.fetcher);
+            if record.chooses(&me) && self.directory().content()? == Content::Nothing {
+                server::install(&self.settings, until)?;
+            }
+            while let Some(packaged) = Server::find(&self.settings, None) {
+                if let (Err(text), true) =
+                    (server::end_packaged(&packaged), Instant::now() >= until)
+                {
+                    return Err(text);
+                }
+            }
+            self.launch(false)?;
+        }
+        loop {
+            match self.look() {
+                Found::Facts(_) => return Ok(()),
+                Found::Starting if Instant::now() < until => thread::sleep(2 * MOMENT),
+                Found::Starting => return Err("MariaDB has not started in time".to_owned()),
+                Found::NoServer => return Err(server::why_ended(&self.settings)),
+                Found::Refusal(text) => return Err(format!("MariaDB refuses the agent: {text}")),
+                Found::Silence => return Err("MariaDB does not answer".to_owned()),
+            }
+        }
+    }
+
+    /// Finds out what a copy that has received up to `own` would need for its promotion.
+    pub(super) fn need(
+        &mut self,
+        record: &Record,
+        own: &Position,
+    ) -> Result<Result<Need, Obstacle>, String> {
+        let me = self.me()?;
+        let asked = self.peers(&succession::to_ask(&me, record, own))?;
+        let mut answers = peers::ask_all(&asked, PATIENCE, |facts| facts.received().is_some());
+        let received =
+            |(node, it): (&String, &Answer)| Some((node.clone(), it.facts.received()?.clone()));
+        let heard = BTreeMap::from_iter(answers.iter().filter_map(received));
+        Ok(succession::due(&me, record, &heard).and_then(|due| {
+            let source =
+                succession::source(own, &due, &heard)?.and_then(|node| answers.remove(node));
+            Ok(Need { due, source })
+        }))
+    }
+
+    /// Fetches the acknowledged commits that only other copies have. Fails unless this copy has them all afterwards.
+    fn complete(&mut self, record: &Record, until: Instant) -> Result<(), String> {
+        let (me, own) = (self.me()?, self.facts()?.position);
+        let Need { due, source } = self.need(record, &own)?.map_err(|it| explain(&me, &it))?;
+        if let Some(source) = source {
+            self.connect(&source, false)?;
+            let fetched = self.await_arrival(&due, until);
+            self.drain(until).and(fetched)?;
+        }
+        let facts = self.facts()?;
+        match facts.link.is_none() && facts.history.contains(&due) {
+            true => Ok(()),
+            false => Err(explain(&me, &Obstacle::Missing(due))),
+        }
+    }
+
+    /// The source sends only what it has applied, so this also waits for the source's own relay log.
+    fn await_arrival(&mut self, due: &Position, until: Instant) -> Result<(), String> {
+        let (mut place, mut moves_until) = (String::new(), until);
+        loop {
+            let link = self
+                .facts()?
+                .link
+                .ok_or("somebody has reset the replication")?;
+            if link.received.is_some_and(|it| it.covers(due)) {
+                return Ok(());
+            }
+            if link.place != place {
+                (place, moves_until) = (link.place, in_seconds(30).min(until));
+            }
+            if !link.receiving_error.is_empty() || Instant::now() >= moves_until {
+                let why = Some(&*link.receiving_error).filter(|it| !it.is_empty());
+                let why = why.unwrap_or("nothing more arrives");
+                return Err(format!(
+                    "cannot fetch the last commits from another copy: {why}"
+                ));
+            }
+            thread::sleep(MOMENT);
+        }
+    }
+
+    /// Makes this node the primary of the record, and returns the new record.
+    pub(super) fn claim(&mut self, old: &Record, server_id: u32) -> Result<Record, String> {
+        let last = self.directory().notes().and_then(|it| it.record());
+        let known = [old.system, last.map_or(0, |it| it.system)];
+        let new = Primary {
+            system: known
+                .into_iter()
+                .find(|it| *it != 0)
+                .unwrap_or_else(|| wall_ms() ^ u64::from(server_id) << 32),
+            port: self
+                .server()
+                .and_then(|it| it.port())
+                .ok_or("MariaDB has ended")?,
+            server_id,
+            position: self.facts()?.position,
+            has_unlogged_changes: self.directory().has_had_other_server()?,
+        };
+        let record = succession::claim(&self.me()?, old, new).at(wall_ms());
+        self.write(&record)?;
+        self.directory().forget_other_servers().map(|()| record)
+    }
+
+    /// Lets clients write.
+    fn open(&mut self, server_id: u32) -> Result<(), String> {
+        self.directory().note(|it| it.divergence = None)?;
+        self.state.run.leading = Some(Leading::default());
+        self.state.save()?;
+        self.run(&[
+            &format!("SET GLOBAL server_id={server_id}, GLOBAL rpl_semi_sync_master_enabled=0"),
+            "SET GLOBAL TRANSACTION READ WRITE",
+        ])?;
+        // A session keeps the `server_id` and the read-only default with which it began.
+        self.disconnect_clients()?;
+        self.run(&["SET GLOBAL read_only=0"])
+    }
+
+    /// Starts the scheduled events, and tells the cluster of the new primary.
+    fn report_promotion(&mut self, facts: &Facts) -> Result<(), String> {
+        let disabled = self.directory().notes().unwrap_or_default().disabled_events;
+        let started = events::enable(self.session()?, &disabled)
+            .map_err(String::from)
+            .and_then(
+                |()| match Options::read(&self.settings)?.is_on("event-scheduler") {
+                    true => self.run(&["SET GLOBAL event_scheduler=ON"]),
+                    false => Ok(()),
+                },
+            );
+        started.unwrap_or_else(|text| eprintln!("cannot start the scheduled events: {text}"));
+        let record = self.record()?.unwrap_or_default();
+        self.report(facts, &record, None)
+    }
+}
+
+fn explain(me: &str, obstacle: &Obstacle) -> String {
+    match obstacle {
+        Obstacle::NotCurrent => {
+            format!("the copy on {me} is not known to hold every acknowledged commit")
+        }
+        Obstacle::Unheard(node) => {
+            format!("{node} may have acknowledged commits that {me} lacks, and does not answer")
+        }
+        Obstacle::Missing(due) => {
+            format!("the copy on {me} lacks acknowledged commits up to the GTID {due}")
+        }
+    }
+}

@@ -1,0 +1,8 @@
+//! The agent's decisions. Nothing here reads a file, a clock or a server.
+
+pub(super) mod acknowledgers;
+pub(super) mod advice;
+pub(super) mod gtid;
+pub(super) mod relay;
+pub(super) mod succession;
+pub(super) mod support;

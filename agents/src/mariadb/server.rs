@@ -1,0 +1,295 @@
+//! Finds, starts and ends the server's process.
+
+use super::{
+    directory::{Directory, RELAY_LOG, SOURCE_FILE},
+    options::Options,
+    settings::{Settings, option},
+    sql::Session,
+};
+use crate::programs::{self, Mishap, in_seconds};
+use nix::{
+    fcntl::{FcntlArg, fcntl},
+    libc,
+};
+use process::remains::Process;
+use ring::rand::{SystemRandom, generate};
+use rustix::process::Signal;
+use std::{
+    fs,
+    io::{Read as _, Seek as _, SeekFrom},
+    net::IpAddr,
+    os::unix::{
+        fs::{MetadataExt as _, OpenOptionsExt as _, fchown},
+        process::CommandExt as _,
+    },
+    path::{Path, PathBuf},
+    process::Stdio,
+    time::Instant,
+};
+
+/// The settings on which the promise of a primary rests, with their values as the server shows them.
+pub(super) const DURABILITY: [(&str, &str); 6] = [
+    ("binlog_format", "ROW"),
+    ("sync_binlog", "1"),
+    ("innodb_flush_log_at_trx_commit", "1"),
+    ("rpl_semi_sync_master_wait_point", "AFTER_SYNC"),
+    // With these two, a commit never gives up waiting for a replica by itself.
+    ("rpl_semi_sync_master_wait_no_slave", "1"),
+    ("rpl_semi_sync_master_timeout", "18446744073709551615"),
+];
+
+/// The other options that override the option files.
+const FIXED: &[&str] = &[
+    // A server starts as a replica of nobody. `read_only` does not bind administrators, but the second option does.
+    "--read-only",
+    "--transaction-read-only",
+    "--init-slave=SET SESSION TRANSACTION READ WRITE",
+    "--skip-slave-start",
+    "--event-scheduler=OFF",
+    "--init-file=/dev/null",
+    "--skip-networking=0",
+    // A probe of the port counts as an error, and a host with too many errors is locked out, with its replica.
+    "--max-connect-errors=4294967295",
+    "--log-slave-updates",
+    "--gtid-strict-mode",
+    "--rpl-semi-sync-master-enabled=0",
+    "--rpl-semi-sync-slave-enabled=0",
+    "--rpl-semi-sync-slave-kill-conn-timeout=1",
+    // The relay log has acknowledged commits, so it must outlast a crash, and be quick to search afterwards.
+    "--relay-log-recovery=0",
+    "--max-relay-log-size=16M",
+    "--sync-master-info=1",
+    "--sync-relay-log-info=1",
+    // A replica that reconnects by itself after a silence can hang the primary. The agent reconnects it instead.
+    "--slave-net-timeout=31536000",
+];
+
+/// A server that runs on the data directory.
+#[derive(Clone, Debug)]
+pub(super) struct Server {
+    pub(super) process: Process,
+    /// The options on its command line.
+    arguments: Options,
+}
+
+impl Server {
+    /// Finds the server by the process that the agent has started, or else by its lock on the data directory.
+    pub(super) fn find(settings: &Settings, started: Option<Process>) -> Option<Self> {
+        let process = started
+            .filter(|it| it.is_alive())
+            .or_else(|| lock_holder(settings))?;
+        let line = fs::read(format!("/proc/{}/cmdline", process.id())).unwrap_or_default();
+        let line = String::from_utf8_lossy(&line).replace('\0', " ");
+        Some(Self {
+            process,
+            arguments: Options::parse(&line),
+        })
+    }
+
+    /// Whether the server has the agent's options. Any other one was started by its package or by a person.
+    pub(super) fn is_agents(&self) -> bool {
+        self.arguments.value("relay-log") == Some(RELAY_LOG)
+    }
+
+    pub(super) fn port(&self) -> Option<u16> {
+        self.arguments.value("port")?.parse().ok()
+    }
+
+    pub(super) fn socket(&self) -> PathBuf {
+        self.arguments.value("socket").unwrap_or_default().into()
+    }
+
+    pub(super) fn session(&self, settings: &Settings, until: Instant) -> Result<Session, Mishap> {
+        let password = settings.admin_password.as_deref();
+        Session::local(&self.socket(), &settings.admin_user, password, until)
+    }
+
+    /// Asks for a clean shutdown, and returns whether it has ended in time.
+    pub(super) fn shut_down(&self, until: Instant) -> bool {
+        self.signal(Signal::TERM, until)
+    }
+
+    pub(super) fn kill(&self, until: Instant) -> Result<(), String> {
+        let pid = self.process.id();
+        match self.signal(Signal::KILL, until) {
+            true => Ok(()),
+            false => Err(format!("MariaDB's process {pid} has survived SIGKILL")),
+        }
+    }
+
+    fn signal(&self, signal: Signal, until: Instant) -> bool {
+        if self.process.is_alive() {
+            programs::signal(self.process.id(), signal);
+        }
+        programs::wait(until, || !self.process.is_alive())
+    }
+}
+
+/// Every server locks Aria's control file, however it was started.
+fn lock_holder(settings: &Settings) -> Option<Process> {
+    let holder = settings.owner.run(|| {
+        let mut options = fs::OpenOptions::new();
+        let options = options.read(true).custom_flags(libc::O_NONBLOCK);
+        let file = options.open(settings.datadir.join("aria_log_control"))?;
+        let mut lock = libc::flock {
+            l_type: libc::F_WRLCK as _,
+            l_whence: libc::SEEK_SET as _,
+            l_start: 0,
+            l_len: 0,
+            l_pid: 0,
+        };
+        fcntl(&file, FcntlArg::F_GETLK(&mut lock))?;
+        Ok(lock.l_pid)
+    });
+    let pid = holder.ok().filter(|pid| *pid > 0)?;
+    // The server's user could have linked that file to one that another user's process locks.
+    let is_owners = fs::metadata(format!("/proc/{pid}")).ok()?.uid() == settings.owner.uid;
+    Process::with_id(pid).filter(|_| is_owners)
+}
+
+/// Returns a `server_id` that no server has had before, as far as chance allows.
+pub(super) fn new_id() -> Result<u32, String> {
+    let random = generate::<[u8; 4]>(&SystemRandom::new());
+    let bytes = random
+        .map_err(|_| "the kernel gives no random numbers")?
+        .expose();
+    // People number their servers from 1.
+    Ok(u32::from_le_bytes(bytes) | 1 << 31)
+}
+
+/// Starts the server of the node `me`, and does not wait for it. If it `truncates`, it drops the commits that it had not finished.
+pub(super) fn launch(settings: &Settings, me: &str, truncates: bool) -> Result<Process, String> {
+    let options = Options::read(settings)?;
+    let socket = settings.socket(&options);
+    let pid_file = options
+        .value("pid-file")
+        .map(|it| settings.datadir.join(it));
+    let files = [Some(&socket), pid_file.as_ref()];
+    // The packaged unit would create these folders, which vanish at a boot.
+    for folder in files
+        .iter()
+        .flatten()
+        .filter_map(|it| it.parent())
+        .filter(|it| !it.exists())
+    {
+        Directory::at(settings, folder).create(0o755)?;
+    }
+    let mut command = settings.command(&settings.program()?);
+    command.args([
+        option("datadir", &settings.datadir),
+        option("socket", &socket),
+    ]);
+    command
+        .args(FIXED)
+        .args(DURABILITY.map(|(name, value)| format!("--{name}={value}")));
+    command.args([
+        format!("--port={}", settings.port(&options)),
+        format!("--server-id={}", new_id()?),
+        format!("--report-host={me}"),
+        format!("--master-info-file={SOURCE_FILE}"),
+        format!("--relay-log={RELAY_LOG}"),
+        format!("--relay-log-index={RELAY_LOG}.index"),
+        format!(
+            "--init-rpl-role={}",
+            if truncates { "SLAVE" } else { "MASTER" }
+        ),
+    ]);
+    if !options.has("log-bin") {
+        command.arg("--log-bin=systole-bin");
+    }
+    if options.value("bind-address").is_some_and(is_loopback) {
+        command.arg("--bind-address=*");
+    }
+    let log = open_log(settings, &settings.log(&options))?;
+    command
+        .arg("--skip-log-error")
+        .stdout(Stdio::null())
+        .stderr(log);
+    let child = settings.owner.spawn(command.process_group(0))?;
+    Process::with_id(child.id().cast_signed()).ok_or_else(|| why_ended(settings))
+}
+
+/// Debian's package listens only on loopback, where neither clients nor replicas would reach the server.
+fn is_loopback(addresses: &str) -> bool {
+    let is_local =
+        |it: &str| it == "localhost" || it.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    addresses.split(',').all(is_local)
+}
+
+fn open_log(settings: &Settings, log: &Path) -> Result<fs::File, String> {
+    let (mut opened, owner) = (None, &settings.owner);
+    Directory::at(settings, log).change("open", || {
+        let mut options = fs::OpenOptions::new();
+        let options = options.append(true).create(true).mode(0o640);
+        let file = options.custom_flags(libc::O_NOFOLLOW).open(log)?;
+        if file.metadata()?.len() == 0 {
+            // Only root can do this, and only root needs to.
+            let _ = fchown(&file, Some(owner.uid), Some(owner.gid));
+        }
+        opened = Some(file);
+        Ok(())
+    })?;
+    opened.ok_or_else(|| format!("cannot open {}", log.display()))
+}
+
+/// Creates the system tables of a new database.
+pub(super) fn install(settings: &Settings, until: Instant) -> Result<(), String> {
+    Directory::of(settings).create(0o700)?;
+    let mut command =
+        settings.command(&settings.tool(&["mariadb-install-db", "mysql_install_db"])?);
+    command.arg(option("datadir", &settings.datadir));
+    // Without `--force`, the script fails if it cannot look up the host's name.
+    command.args([
+        "--skip-test-db",
+        "--skip-name-resolve",
+        "--skip-log-bin",
+        "--force",
+    ]);
+    let cannot = |why| format!("cannot create a database: {}", String::from(why));
+    settings.owner.output(&mut command, until).map_err(cannot)?;
+    Directory::of(settings).sync()
+}
+
+/// Says that the server has ended, with the first error that it has logged since its start.
+pub(super) fn why_ended(settings: &Settings) -> String {
+    let log = settings.log(&Options::read(settings).unwrap_or_default());
+    let tail = settings.owner.run(|| {
+        let mut options = fs::OpenOptions::new();
+        let mut file = options
+            .read(true)
+            .custom_flags(libc::O_NONBLOCK)
+            .open(&log)?;
+        let (start, mut bytes) = (file.metadata()?.len().saturating_sub(8_192), Vec::new());
+        file.seek(SeekFrom::Start(start))?;
+        file.read_to_end(&mut bytes).map(|_| bytes)
+    });
+    let tail = String::from_utf8_lossy(&tail.unwrap_or_default()).into_owned();
+    let since_start = tail
+        .rsplit("[Note] Starting MariaDB")
+        .next()
+        .unwrap_or_default();
+    let errors = since_start
+        .lines()
+        .filter(|_| !since_start.contains("ready for connections"));
+    let error = errors.filter_map(|line| line.split_once("[ERROR] ")).next();
+    let error = error.map(|(_, text)| format!(" with the error \"{text}\""));
+    format!(
+        "MariaDB has ended{}; see {}",
+        error.unwrap_or_default(),
+        log.display()
+    )
+}
+
+/// Shuts down a server that the agent has not started. It is never killed, because its settings may not make its commits durable.
+pub(super) fn end_packaged(server: &Server) -> Result<(), String> {
+    match server.shut_down(in_seconds(PACKAGED_SHUTDOWN_S)) {
+        true => Ok(()),
+        false => Err(format!(
+            "the server with the process id {}, which the cluster has not started, is still shutting down",
+            server.process.id()
+        )),
+    }
+}
+
+/// How long one attempt waits for such a server.
+const PACKAGED_SHUTDOWN_S: u64 = 10;

@@ -1,0 +1,86 @@
+//! What the agent remembers from one operation to the next, until the node boots.
+
+use super::rules::{acknowledgers::Wait, gtid::Position};
+use crate::{listening::Addresses, record::Nodes, scratch::Remembered};
+use process::remains::Process;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct State {
+    /// The cluster has started the instance. It may still have no server, because its copy cannot run yet.
+    pub(super) is_started: bool,
+    /// The server that should be running.
+    pub(super) process: Option<Process>,
+    /// What is known about that run of the server.
+    pub(super) run: Run,
+    /// The server has died or hung here, and has not been of use since. This outlasts a stop.
+    pub(super) has_crashed: bool,
+    /// The server could not drop its unfinished commits, so its next start keeps them.
+    pub(super) cannot_truncate: bool,
+    /// The last operation could not do all that the copy needed.
+    pub(super) has_failed_to_tend: bool,
+    /// Why the last promotion could not use this copy, and when. This outlasts a stop.
+    pub(super) failed_promotion: Option<(String, u64)>,
+    /// The process that fetches a new copy for this node.
+    pub(super) fetcher: Option<Process>,
+    /// The process by which a primary sends new copies.
+    pub(super) sender: Option<Process>,
+    pub(super) setback: Option<Setback>,
+    /// How many new copies have arrived since this node's copy was last current.
+    pub(super) unproven_copies: u32,
+    pub(super) addresses: Addresses,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Run {
+    /// The server has not answered yet. Its recovery from a crash may take long.
+    pub(super) is_starting: bool,
+    /// The server was started so that it drops its unfinished commits.
+    pub(super) truncates: bool,
+    /// The server has left the last question unanswered.
+    pub(super) is_silent: bool,
+    pub(super) has_account: bool,
+    /// It is present while the server is the primary.
+    pub(super) leading: Option<Leading>,
+    /// It is present while the server receives from a primary.
+    pub(super) connection: Option<Connection>,
+    /// The end of the relay log that the server is replaying after a restart.
+    pub(super) replay_end: Option<Position>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Leading {
+    /// The server's count of commits without an acknowledgement, as it was before the standbys were recorded.
+    pub(super) unacknowledged: Option<u64>,
+    pub(super) wait: Option<Wait>,
+    /// The acknowledgers that have no report, the record's serial at which that was first seen, and when.
+    pub(super) absent: Option<(Nodes, u64, u64)>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Connection {
+    /// The `server_id` of the primary, as the record writes it.
+    pub(super) primary: String,
+    pub(super) acknowledges: bool,
+    /// The server has had another `server_id` since it connected.
+    pub(super) is_renamed: bool,
+    /// What had arrived from the primary at the last look, heartbeats included, and when that last changed.
+    pub(super) heard: String,
+    pub(super) heard_ms: u64,
+}
+
+/// The last attempt to fetch a new copy has failed.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Setback {
+    pub(super) text: String,
+    pub(super) count: u32,
+    pub(super) at_ms: u64,
+}
+
+impl Remembered for State {
+    const AGENT: &str = "mariadb";
+}
