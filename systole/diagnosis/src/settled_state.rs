@@ -1,6 +1,6 @@
 //! Computes the state that the cluster reaches when the scheduler has nothing left to do.
 
-use crate::restarts;
+use crate::{readers, restarts, successors::Successors};
 use cib::Element;
 use scheduler::{
     Memory, Planned,
@@ -86,6 +86,7 @@ pub(crate) fn course_again(
     limit: Limit,
     memory: &mut Memory,
 ) -> Option<(Element, Vec<Planned>)> {
+    let mut successors = Successors::of(cib, limit.now_s);
     let (mut cib, mut changes) = (cib.clone(), Vec::new());
     let mut decide = |cib: &Element| {
         let mut decision = scheduler::schedule_again(cib, limit.now_s, memory);
@@ -110,7 +111,12 @@ pub(crate) fn course_again(
         // What is blocked is planned again in every round.
         plan.retain(|change| !change.blocked || !changes.contains(change));
         changes.append(&mut plan);
-        let after = scheduler::simulate(&basis, &graph, limit.now_s).cib;
+        let mut after = scheduler::simulate(&basis, &graph, limit.now_s).cib;
+        successors.score(&mut after, limit.now_s);
+        let mut actions = graph.synapses.iter().flat_map(|s| &s.actions);
+        if actions.any(|a| a.operation == "promote") {
+            readers::follow_roles(&mut after, limit.now_s);
+        }
         if after == cib {
             break;
         }

@@ -5,6 +5,7 @@ pub mod data_loss;
 mod lapsed_waiver;
 pub mod mistakes;
 pub(crate) mod retries;
+mod wrappers;
 
 /// The meta attribute that names the template from which a service was made.
 pub const TEMPLATE: &str = "systole-template";

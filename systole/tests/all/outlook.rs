@@ -230,3 +230,59 @@ fn a_held_copy_that_is_starting_beside_the_primary_is_a_problem() {
     let unheld = db("", "", nodes).expect("status", 1, "starting on beta");
     assert!(!unheld.contains(words), "{unheld}");
 }
+
+fn primary() -> Node {
+    let promoted = Node::default().did("last", "promote", 0, FAILED_S);
+    promoted.with("master-it", "100")
+}
+
+#[test]
+fn a_replica_of_debians_mariadb_is_a_successor_without_a_score() {
+    let place = db("", "", [primary(), Node::runs()]);
+    let standby = "node standby alpha --dry-run";
+    let shown = place.expect(standby, 0, "Stop it:0");
+    assert!(!shown.contains("OUT OF SERVICE"), "{shown}");
+
+    // The primary takes part in the election if it is only demoted, and may win it.
+    place.expect("service move db --dry-run", 107, "");
+
+    place.write("cib.xml", &place.cib().replace("mariadb", "mysql"));
+    place.expect(standby, 107, "OUT OF SERVICE");
+}
+
+#[test]
+fn a_replica_of_debians_mariadb_that_has_failed_is_no_successor() {
+    let failed = Node::runs().did("last_failure", "monitor", 1, FAILED_S);
+    let place = db("", "", [primary(), failed]);
+    place.expect("node standby alpha --dry-run", 107, "OUT OF SERVICE");
+}
+
+#[test]
+fn the_wrapper_that_restarts_mariadb_is_named_with_its_remedy() {
+    let (risk, remedy) = (
+        "it can lose its data: mysqld_safe restarts",
+        "binary=/usr/sbin/mariadbd",
+    );
+    let place = db("", "", [primary(), Node::runs()]);
+    let said = place.expect("crm_verify -V -x cib.xml", 0, risk);
+    assert!(
+        said.contains(&format!("systole service set it {remedy}")),
+        "{said}"
+    );
+    place.expect(
+        "crm_resource -r it -p binary -v /usr/bin/mariadbd-safe",
+        0,
+        "",
+    );
+    place.expect("crm_verify -V -x cib.xml", 0, "mariadbd-safe restarts");
+    place.expect("crm_resource -r it -p binary -v /usr/sbin/mariadbd", 0, "");
+    let said = place.expect("crm_verify -V -x cib.xml", 0, "");
+    assert!(!said.contains("can lose its data"), "{said}");
+
+    let add = |more: &str| {
+        let line = format!("service add shop --agent ocf:heartbeat:mysql {more} --dry-run --force");
+        place.expect(&line, 0, "").contains("mysqld_safe restarts")
+    };
+    assert!(add("--promotable"));
+    assert!(!add("binary=/usr/sbin/mysqld --promotable") && !add(""));
+}

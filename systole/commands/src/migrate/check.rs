@@ -12,7 +12,7 @@ use cib::{
     Element,
     schema::{self, Severity},
 };
-use diagnosis::verification::mistakes;
+use diagnosis::verification::{data_loss, mistakes};
 use scheduler::{Options, Reading, base_name, view::Role};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,6 +72,12 @@ fn verify(document: &Element, now_s: i64, report: &mut Report) {
     }
     for text in mistakes::outdated(document) {
         report.changed(format!("it works, but crm_verify warns: {text}"));
+    }
+    for risk in data_loss::find(document) {
+        let (text, remedy) = (risk.text, risk.expected);
+        report.changed(format!(
+            "it works as before, but {text}; after the switch, {remedy}"
+        ));
     }
 }
 

@@ -1,6 +1,6 @@
 //! Finds configurations in which an ordinary failure erases acknowledged writes from every copy.
 
-use super::{advice::problem, lapsed_waiver, retries};
+use super::{advice::problem, lapsed_waiver, retries, wrappers};
 use crate::redis::{self, Server, WAIT_FOR_LAST_PRIMARY};
 use cib::{
     Element,
@@ -35,6 +35,7 @@ pub(crate) fn of_copies(document: &Element) -> Vec<Problem> {
         );
     }
     found.extend(retries::find(document, client::time::now_s()));
+    found.extend(wrappers::find(document, client::time::now_s()));
     found
 }
 

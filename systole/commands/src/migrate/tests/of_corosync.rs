@@ -449,3 +449,17 @@ fn nodes_join_in_the_order_that_keeps_their_keys() {
     migrated(&[(COROSYNC, THREE), (CIBS[0], &cib)])
         .passes(&["disk: the nodes keep their keys", "4. On oak:"]);
 }
+
+#[test]
+fn the_wrapper_that_restarts_a_replicated_mariadb_is_named() {
+    let with = |parameter: &str| {
+        let clone = format!(
+            r#"<clone id="db"><meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>
+            <primitive id="server" class="ocf" provider="heartbeat" type="mariadb">
+            <instance_attributes id="i">{parameter}</instance_attributes></primitive></clone>"#
+        );
+        with_content([NO_FENCING, &clone, ""])
+    };
+    with("").passes(&["mysqld_safe restarts", "binary=/usr/sbin/mariadbd"]);
+    with(r#"<nvpair id="b" name="binary" value="/usr/sbin/mariadbd"/>"#).hides(&["mysqld_safe"]);
+}

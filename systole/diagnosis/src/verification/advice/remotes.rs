@@ -16,7 +16,7 @@ pub(super) fn find(document: &Element) -> Vec<Advice> {
     let each = view.top.iter().filter_map(|top| {
         let clone = view.resources.get(*top).filter(|it| it.promotable)?;
         let mut parts = view.primitives(*top).into_iter().filter_map(|at| view.resources.get(at));
-        let part = parts.find(|it| Agent::named(&it.agent).has(Capability::SpeaksForOthers))?;
+        let part = parts.find(|it| speaks_for_others(Agent::named(&it.agent)))?;
         let is_banned = |node| {
             let mut bans = view.bans.iter().filter(|it| it.node == node && it.score <= -cib::value::INFINITY);
             bans.any(|it| view.top_of(it.resource) == *top)
@@ -31,6 +31,11 @@ pub(super) fn find(document: &Element) -> Vec<Advice> {
         Some(slip(document.find_id(&clone.id)?, text, expected.to_owned()))
     });
     each.collect()
+}
+
+/// Our own agent `mariadb` shares only its name with such an agent.
+fn speaks_for_others(agent: Agent<'_>) -> bool {
+    agent.has(Capability::SpeaksForOthers) && !agent.has(Capability::ReportsCopies)
 }
 
 #[cfg(test)]

@@ -1,0 +1,42 @@
+//! Predicts the scores that our agents for databases give to the address for readers once another copy has been promoted.
+
+use crate::successors::set_attribute;
+use cib::{
+    Element,
+    agents::{Agent, Capability},
+};
+use crmd_core::copies::{READABLE, READERS_ON_PRIMARY, READERS_ON_STANDBY};
+use scheduler::view::{Role, View};
+
+/// Gives each copy that has such a score the one for its role in this document.
+pub(crate) fn follow_roles(cib: &mut Element, now_s: i64) {
+    let is_score = |it: &Element| it.attr("name").is_some_and(|name| name.ends_with(READABLE));
+    // Reading a large document takes a while.
+    if !cib
+        .child("status")
+        .is_some_and(|it| it.descendants().any(is_score))
+    {
+        return;
+    }
+    let view = View::of_status(cib, now_s);
+    let copies = view
+        .resources
+        .iter()
+        .filter(|it| Agent::named(&it.agent).has(Capability::ReportsCopies));
+    for copy in copies {
+        let name = format!("{}{READABLE}", copy.name);
+        let score = match copy.role {
+            Role::Promoted => READERS_ON_PRIMARY,
+            _ => READERS_ON_STANDBY,
+        };
+        for node in copy.running_on.iter().filter_map(|at| view.nodes.get(*at)) {
+            if node
+                .attributes
+                .iter()
+                .any(|it| it.name == name && it.value != score)
+            {
+                set_attribute(cib, &node.name, &name, Some(score));
+            }
+        }
+    }
+}
