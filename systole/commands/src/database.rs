@@ -2,6 +2,7 @@
 //!
 //! What the daemons and the status must know of an agent is in `cib::agents` instead.
 
+mod mariadb;
 pub(crate) mod postgresql;
 mod redis;
 
@@ -20,7 +21,8 @@ use ocf_agents::postgresql::{RECORD, complete_copies};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, path::PathBuf};
 
-pub(crate) const ALL: [&dyn Database; 2] = [&postgresql::Postgresql, &redis::Redis];
+pub(crate) const ALL: [&dyn Database; 3] =
+    [&postgresql::Postgresql, &redis::Redis, &mariadb::Mariadb];
 
 /// Those parameters of a resource that are paths, with the defaults of its agent.
 type Paths = BTreeMap<String, PathBuf>;
@@ -58,6 +60,11 @@ pub(crate) trait Database {
     /// Who chooses the first primary of a new service if `--from` names none.
     fn first_primary(&self) -> FirstPrimary {
         FirstPrimary::Agent
+    }
+
+    /// The parameter for which `systole service add` makes a password, unless the user gives one.
+    fn password_parameter(&self) -> Option<&'static str> {
+        None
     }
 
     /// Whether a new resource could replace the data of some node. Every node must then say what data it has.
@@ -111,6 +118,8 @@ pub(crate) enum FirstPrimary {
     Agent,
     /// The command chooses the node on which it runs.
     ThisNode,
+    /// The command chooses the node that [`Database::judge`] names, or else the node on which it runs.
+    NodeWithData,
 }
 
 /// A primitive that is about to be added.
@@ -141,6 +150,8 @@ pub(crate) struct Outlook {
     pub(crate) is_adopted: bool,
     /// The server's settings are within a data directory that is about to be replaced, so they do not count.
     pub(crate) are_settings_replaced: bool,
+    /// A remark already says why the agent cannot run here, so the agent need not be asked again.
+    pub(crate) is_refused: bool,
 }
 
 /// What one node has for a new database. Nodes with different releases exchange this, so the fields keep their names.
@@ -155,12 +166,15 @@ pub(crate) struct NodeData {
     /// That service has data on this node's disk, and no server that is in use.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_redis_data: bool,
+    /// The server and the data for a new MariaDB service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    mariadb: Option<mariadb::adoption::Server>,
 }
 
 impl NodeData {
     /// Whether it tells what data the node has.
     pub(crate) fn is_described(&self) -> bool {
-        !self.databases.is_empty() || self.server.is_some()
+        !self.databases.is_empty() || self.server.is_some() || self.mariadb.is_some()
     }
 }
 
@@ -175,8 +189,10 @@ pub(crate) struct Verdict {
 pub(crate) struct Adoption {
     /// The id of the primitive.
     pub(crate) resource: String,
+    /// The node whose data counts, if the command must record that.
+    pub(crate) primary: Option<String>,
     /// The parameters that tell its agent so.
     pub(crate) parameters: Vec<(&'static str, String)>,
-    /// The sentence that tells the user.
+    /// What the user is told. It is empty if there is nothing to tell.
     pub(crate) summary: String,
 }

@@ -13,6 +13,7 @@ mod in_place;
 mod list;
 mod outline;
 mod outlook;
+mod password;
 mod postgresql;
 mod promote;
 mod relations;

@@ -10,6 +10,7 @@ mod explain;
 mod habits;
 mod install;
 mod job;
+mod mariadb;
 mod mistakes;
 mod ocf_runner;
 mod outlook;

@@ -127,7 +127,9 @@ impl Inventory {
             if !outlook.are_settings_replaced {
                 taker.keeps_data(need);
             }
-            taker.validate(need, document, node);
+            if !outlook.is_refused {
+                taker.validate(need, document, node);
+            }
         }
         taker.triggers(document);
         Self {
@@ -342,7 +344,7 @@ impl Taker {
         }
     }
 
-    fn path(&mut self, need: &Need, kind: Kind, path: &Path, required: bool) {
+    pub(crate) fn path(&mut self, need: &Need, kind: Kind, path: &Path, required: bool) {
         if self.is_mounted(path) {
             return;
         }
@@ -360,7 +362,7 @@ impl Taker {
         }
     }
 
-    fn folder(&mut self, need: &Need, path: &Path) {
+    pub(crate) fn folder(&mut self, need: &Need, path: &Path) {
         if self.is_mounted(path) {
             return;
         }

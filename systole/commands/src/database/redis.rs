@@ -133,6 +133,7 @@ fn adoption_of(servers: &[(&str, &Server)]) -> Adoption {
     let ids = Vec::from_iter(servers.iter().map(|it| &*it.1.run_id)).join(" ");
     Adoption {
         resource: servers.first().map_or("", |it| &it.1.resource).to_owned(),
+        primary: None,
         parameters: vec![(redis::ADOPTS, ids)],
         summary: format!(
             "The primary that runs on {} is taken over without a restart{replicas}.",

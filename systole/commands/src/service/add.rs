@@ -3,7 +3,9 @@
 use super::{
     agents, check, copies,
     list::Service,
-    outline, outlook, repetition, routes,
+    outline, outlook,
+    password::Password,
+    repetition, routes,
     settings::{self, PARAMETERS},
     template,
     wish::{Template, Wish},
@@ -60,7 +62,10 @@ impl Add {
             report.line(&format!("{name} is unchanged. It {}.", service.state()));
             return Ok(exit::OK);
         }
-        let is_copied = self.choose_data(&source, &document, &mut new, report)?;
+        let password = Password::add_to(&mut new)?;
+        let chooses_later = self.chooses_after_checks(&new);
+        let mut is_copied =
+            !chooses_later && self.choose_data(None, (&source, &document), &mut new, report)?;
         refuse_taken_ids(&document, &new)?;
         if self.wish.hetzner.is_some() {
             routes::record_new(&mut source, &document, &mut new)?;
@@ -81,7 +86,12 @@ impl Add {
         let progress = Progress::begin("Checking the configuration and the fencing");
         let findings = outlook::before(&mut source, &document, &future, mistakes);
         drop(progress);
-        let (mut findings, denial, adoption) = check_nodes(&mut source, findings, &new, report)?;
+        let asked = password
+            .as_ref()
+            .map(|it| it.for_checks(&new))
+            .transpose()?;
+        let asked = asked.as_ref().unwrap_or(&new);
+        let (mut findings, denial, adoption) = check_nodes(&mut source, findings, asked, report)?;
         if findings.iter().any(|finding| finding.fails) && !self.force {
             let text = format!(
                 "{name} was not added: correct the problems above, or add it anyway with --force"
@@ -95,8 +105,15 @@ impl Add {
             );
             return Err(Failure::new(denial.code, text));
         }
-        if let Some(adoption) = adoption {
-            adopt(&adoption, &mut new, report)?;
+        if chooses_later {
+            let with_data = adoption.as_ref().and_then(|it| it.primary.as_deref());
+            is_copied = self.choose_data(with_data, (&source, &document), &mut new, report)?;
+        }
+        if let Some(adoption) = &adoption {
+            adopt(adoption, &mut new, report)?;
+        }
+        if chooses_later || adoption.is_some() {
+            report.set("configuration", json!(new.to_xml()));
             future = document.clone();
             config::merge(future.child_or_insert("configuration"), &new);
             order = Order::between(&source, &document, Some(future));
@@ -106,7 +123,7 @@ impl Add {
             return Ok(exit::OK);
         }
         let add = |source: &mut Source, report: &mut Report| {
-            config::change(source, |configuration| config::merge(configuration, &new))?;
+            write(source, &new, password.as_ref(), report)?;
             report.set("added", json!(true));
             report.set("changed", json!(true));
             match source.is_file() {
@@ -143,11 +160,20 @@ impl Add {
         Ok(exit::OK)
     }
 
+    /// Whether the first primary depends on the data that the checks find on the nodes.
+    fn chooses_after_checks(&self, new: &Element) -> bool {
+        let mut databases = new
+            .descendants()
+            .filter_map(|e| database::of_own_agent(&config::agent(e)));
+        self.wish.from.is_none()
+            && databases.any(|it| it.first_primary() == FirstPrimary::NodeWithData)
+    }
+
     /// Names the node whose database a new service starts from, unless its agent chooses that. Returns whether a node was named.
     fn choose_data(
         &self,
-        source: &Source,
-        document: &Element,
+        with_data: Option<&str>,
+        (source, document): (&Source, &Element),
         new: &mut Element,
         report: &Report,
     ) -> Result<bool, Failure> {
@@ -165,7 +191,7 @@ impl Add {
             }
             return Ok(false);
         };
-        let node = match source.meant_node(document, self.wish.from.as_deref()) {
+        let node = match source.meant_node(document, self.wish.from.as_deref().or(with_data)) {
             Err(_) if self.wish.from.is_none() => {
                 report.line("No node was named with --from, so the first primary is left to 'systole service promote'.");
                 return Ok(false);
@@ -190,6 +216,34 @@ impl Add {
     }
 }
 
+/// Adds the service to the configuration, after the nodes have got its password.
+fn write(
+    source: &mut Source,
+    new: &Element,
+    password: Option<&Password>,
+    report: &Report,
+) -> Result<(), Failure> {
+    let merge =
+        |source: &mut Source, new: &Element| config::change(source, |it| config::merge(it, new));
+    match password {
+        None => merge(source, new),
+        Some(password) if source.is_file() => {
+            merge(source, &password.in_plain_text(new))?;
+            report.line(&format!(
+                "The file has a new password in plain text. Once a cluster runs it, keep the password out of the configuration: {}",
+                password.stash_command()
+            ));
+            Ok(())
+        }
+        Some(password) => {
+            password.store(source)?;
+            merge(source, new)?;
+            // Until now, `cibsecret prune` could take the password for unused.
+            password.store(source)
+        }
+    }
+}
+
 fn refuse_taken_ids(document: &Element, new: &Element) -> Result<(), Failure> {
     let mut ids = new.descendants().filter_map(Element::id);
     let configuration = document.child("configuration");
@@ -205,12 +259,13 @@ fn refuse_taken_ids(document: &Element, new: &Element) -> Result<(), Failure> {
 }
 
 /// Has the agent take over what the nodes have.
-fn adopt(adoption: &Adoption, new: &mut Element, report: &mut Report) -> Result<(), Failure> {
-    report.line(&adoption.summary);
+fn adopt(adoption: &Adoption, new: &mut Element, report: &Report) -> Result<(), Failure> {
+    if !adoption.summary.is_empty() {
+        report.line(&adoption.summary);
+    }
     for (name, value) in &adoption.parameters {
         settings::put(new, &adoption.resource, PARAMETERS, name, Some(value))?;
     }
-    report.set("configuration", json!(new.to_xml()));
     Ok(())
 }
 

@@ -6,6 +6,9 @@ use client::{Failure, agents, names, values};
 use ocf_runner::metadata::Metadata;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Before these agents of ours existed, their types alone meant Debian's agents, and they still do.
+const NEED_FULL_NAME: [&str; 1] = [ocf_agents::mariadb::AGENT];
+
 /// A part of a service, as the user has described it.
 pub(super) struct Chosen {
     /// `class:provider:type` or `class:type`.
@@ -69,7 +72,9 @@ fn installed(kind: &str) -> Result<String, Failure> {
     for provider in runner.providers() {
         for known in runner.agents(&provider) {
             let agent = format!("ocf:{provider}:{known}");
-            by_type.entry(known).or_default().push(agent);
+            if !NEED_FULL_NAME.contains(&&*agent) {
+                by_type.entry(known).or_default().push(agent);
+            }
         }
     }
     match by_type.get(kind).map(Vec::as_slice) {

@@ -21,7 +21,7 @@ use serde_json::json;
 #[derive(Debug, Args)]
 #[command(mut_arg("timeout", |timeout| timeout.default_value("3min")))]
 pub(super) struct Promote {
-    /// A service of PostgreSQL or Redis.
+    /// A service of PostgreSQL, Redis or MariaDB.
     name: String,
     /// The node whose data is to count.
     node: String,

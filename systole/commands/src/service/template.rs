@@ -2,8 +2,10 @@
 
 mod address;
 mod chosen;
+mod database;
 mod drbd;
 mod job;
+mod mariadb;
 mod nfs;
 mod part;
 mod postgresql;
@@ -88,6 +90,7 @@ pub(super) fn without_options(
         Template::Agents => chosen::make(&maker)?,
         Template::Drbd => drbd::make(&maker),
         Template::Job => job::make(&maker),
+        Template::Mariadb => mariadb::make(&maker),
         Template::Nfs => nfs::make(&maker),
         Template::Postgresql => postgresql::make(&maker)?,
         Template::Redis => redis::make(&maker),
@@ -286,7 +289,7 @@ impl Maker<'_> {
         if self.template == Template::Redis && resource.name() == "clone" {
             return FAILURE_TIMEOUT_S;
         }
-        let is_anywhere = !matches!(self.template, Template::Postgresql | Template::Redis);
+        let is_anywhere = !crate::database::is_template(&self.template.to_string());
         let nodes = self.view.nodes.iter();
         let nodes = nodes.filter(|node| is_anywhere || node.kind == NodeKind::Member);
         let nodes_between = nodes.count().saturating_sub(2).min(MOST_TURNS);

@@ -16,6 +16,8 @@ pub(super) enum Template {
     Postgresql,
     /// A primary with replicas, and its address
     Redis,
+    /// A primary with replicas that lose no commit, and its address
+    Mariadb,
     /// A file system on shared storage, an NFS server and its address
     Nfs,
     /// A file system that DRBD mirrors between two nodes, a systemd unit and its address
@@ -56,16 +58,16 @@ pub(super) struct Wish {
     /// The configuration file of the server [default: the distribution's], or libvirt's definition of the virtual machine.
     #[arg(long, value_name = "FILE", value_parser = absolute)]
     pub(super) config: Option<String>,
-    /// postgresql: the data directory [default: the distribution's].
+    /// postgresql, mariadb: the data directory [default: the distribution's].
     #[arg(long, value_name = "DIR", value_parser = absolute)]
     pub(super) data: Option<String>,
-    /// postgresql: the node that has the database. The others get a copy [default: this node].
+    /// postgresql, mariadb: the node that has the database. The others get a copy [default: for mariadb the node with data, or else this node].
     #[arg(long, value_name = "NODE")]
     pub(super) from: Option<String>,
     /// postgresql: whether commits continue with a single copy when no standby is left, or wait [default: continue].
     #[arg(long, value_name = "WHAT", value_parser = ["continue", "wait"])]
     pub(super) without_standby: Option<String>,
-    /// postgresql: a second address, which leads readers to a standby that is up to date, or else to the primary.
+    /// postgresql, mariadb: a second address, which leads readers to a standby that is up to date, or else to the primary.
     #[arg(long, value_name = "IP[/BITS]", value_parser = address)]
     pub(super) read_address: Option<String>,
     /// drbd: the name of the resource in DRBD's configuration.
@@ -145,6 +147,7 @@ impl Template {
                 "read-address",
             ],
             Self::Redis => &["address", "config"],
+            Self::Mariadb => &["address", "config", "data", "from", "read-address"],
             Self::Nfs => &["address", "unit", "config", "device", "directory", "fstype"],
             Self::Drbd => &["address", "unit", "drbd", "device", "directory", "fstype"],
             Self::Vm => &["config", "live", "guest"],
@@ -241,7 +244,10 @@ impl Wish {
         let has = |options: &[&str]| self.given().any(|given| options.contains(&given));
         match Template::from_str(name, true) {
             _ if has(&["agent"]) => Some(Template::Agents),
-            Ok(template) if template != Template::Agents => Some(template),
+            // Releases without the template mariadb have taken that word for an ordinary name.
+            Ok(template) if !matches!(template, Template::Agents | Template::Mariadb) => {
+                Some(template)
+            }
             _ if has(&["command", "every"]) => Some(Template::Job),
             _ if !self.relations.with.is_empty() && !has(&["address"]) => Some(Template::Job),
             _ if has(&["drbd"]) => Some(Template::Drbd),

@@ -1,10 +1,7 @@
 //! The template `postgresql`: a primary with standbys, and addresses for writers and for readers.
 
-use super::{Made, Maker, Part, READ_ADDRESS, part::ip_and_bits};
-use crate::{
-    configuration as config, pgsql,
-    service::{postgresql::Layout, relations::order},
-};
+use super::{Made, Maker, Part, part::ip_and_bits};
+use crate::{configuration as config, pgsql, service::postgresql::Layout};
 use cib::Element;
 use client::Failure;
 use ocf_agents::{hang, postgresql};
@@ -18,13 +15,7 @@ const KEEPALIVES: &str =
     "connect_timeout=2 keepalives_idle=2 keepalives_interval=1 keepalives_count=3";
 
 pub(super) fn make(maker: &Maker<'_>) -> Result<Made, Failure> {
-    let resources = maker.postgresql()?;
-    let mut constraints = maker.for_each_address(|id| maker.around_primary(id));
-    constraints.push(maker.on_members());
-    if maker.wish.read_address.is_some() {
-        constraints.extend(maker.among_readable());
-    }
-    Ok((resources, constraints))
+    Ok((maker.postgresql()?, maker.around_database()))
 }
 
 /// Returns the primitive of a PostgreSQL service with these parameters. Of two with one name, the later counts.
@@ -83,36 +74,7 @@ impl Maker<'_> {
                 self.wish.read_address.as_ref().map(|_| "true"),
             )
             .with_all(self.wish);
-        // Asking the network whether the address is free would slow a failover down. It is asked when the address is set.
-        let addresses = self.addresses().map(|it| it.with("nodad", "true"));
-        let mut resources = self.replicated(&server, addresses, &[]);
-        if let Some(address) = &self.wish.read_address {
-            let address =
-                Part::address(READ_ADDRESS, address).primitive(&self.id(READ_ADDRESS), false);
-            resources.push(self.marked(address, &self.placement()));
-        }
-        Ok(resources)
-    }
-
-    /// The address for readers goes where the agent's attribute is highest, and nowhere without it.
-    fn among_readable(&self) -> [Element; 2] {
-        let (id, attribute) = (
-            self.id(READ_ADDRESS),
-            format!("{}{}", self.id("server"), postgresql::READABLE),
-        );
-        let rules = [
-            ("only", "not_defined", ("score", "-INFINITY")),
-            ("best", "defined", ("score-attribute", &*attribute)),
-        ];
-        rules.map(|(word, operation, (kind, score))| {
-            let stem = format!("{id}-{word}-readable");
-            let condition = config::element("expression", &format!("{stem}-if"))
-                .with_attr("attribute", &attribute)
-                .with_attr("operation", operation);
-            let rule = config::element("rule", &format!("{stem}-rule")).with_attr(kind, score);
-            let location = config::element("rsc_location", &stem).with_attr("rsc", &id);
-            location.with_child(rule.with_child(condition))
-        })
+        Ok(self.with_addresses(&server))
     }
 
     /// Whether a parameter was given that only Debian's agent has.
@@ -152,19 +114,5 @@ impl Maker<'_> {
             )
             .with("primary_conninfo_opt", KEEPALIVES)
             .with_all(self.wish)
-    }
-
-    /// The address stays during the demotion, so that clients learn at once that their connections have ended. With Debian's agent,
-    /// the standbys also need it for the last data.
-    fn around_primary(&self, address: &str) -> [Element; 3] {
-        let ordered = |first, then| {
-            order((self.name, first), (address, then)).with_attr("symmetrical", "false")
-        };
-        [
-            self.with_primary(address),
-            ordered("promote", "start"),
-            // Otherwise the address could never stop once no instance is left to demote.
-            ordered("demote", "stop").with_attr("kind", "Optional"),
-        ]
     }
 }

@@ -1,0 +1,178 @@
+//! What the commands know about MariaDB with our agent. Debian's agents for MariaDB are treated like any other agent.
+
+pub(super) mod adoption;
+
+use super::{Database, FirstPrimary, NewResource, NodeData, Outlook, Paths, Verdict};
+use crate::{
+    compare::{
+        durability::warning,
+        inventory::{Kind, Remark, Taker},
+        machine::Unit,
+        need::Need,
+    },
+    ocf::compare::installed,
+};
+use adoption::Server;
+use crmd_core::copies::Report;
+use ocf_agents::mariadb::{self, Survey};
+use std::path::{Path, PathBuf};
+
+/// The option files of Debian, and those of the RPM packages.
+const OPTION_FOLDERS: [&str; 2] = ["/etc/mysql", "/etc/my.cnf.d"];
+const OPTION_FILE: &str = "/etc/my.cnf";
+/// The most tables that a warning names.
+const NAMED_TABLES: usize = 10;
+
+pub(super) struct Mariadb;
+
+impl Database for Mariadb {
+    fn agent(&self) -> &'static str {
+        mariadb::AGENT
+    }
+
+    fn is_run_by(&self, agent: &str) -> bool {
+        agent == mariadb::AGENT
+    }
+
+    fn add_to_inventory(&self, need: &Need, taker: &mut Taker) {
+        let server = need.parameter("binary").is_none().then_some("mariadbd");
+        for program in server.into_iter().chain(["mariadb-backup"]) {
+            let usual = || Path::new("/usr/bin").join(program);
+            taker.path(
+                need,
+                Kind::Program,
+                &installed(program).unwrap_or_else(usual),
+                false,
+            );
+        }
+        if need.parameter("config").is_none() {
+            taker.path(need, Kind::File, Path::new(OPTION_FILE), false);
+            for folder in OPTION_FOLDERS {
+                taker.folder(need, Path::new(folder));
+            }
+        }
+    }
+
+    /// The usual units are all that the packages enable.
+    fn units(&self, _: &Need) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// A resource with an option file of its own is given no units to compare with.
+    fn is_unrelated(&self, _: &Need, _: &Paths, _: &Unit) -> bool {
+        false
+    }
+
+    /// The agent overrides every option with which commits could be lost.
+    fn risky_settings(&self, _: &Need, _: &Paths) -> Result<Vec<Remark>, String> {
+        Ok(Vec::new())
+    }
+
+    fn first_primary(&self) -> FirstPrimary {
+        FirstPrimary::NodeWithData
+    }
+
+    fn password_parameter(&self) -> Option<&'static str> {
+        Some(mariadb::PASSWORD)
+    }
+
+    fn replaces_data(&self, _: &NewResource) -> bool {
+        true
+    }
+
+    fn inspect(
+        &self,
+        resource: &NewResource,
+        (_, needs): (&str, &[Need]),
+        taker: &mut Taker,
+        data: &mut NodeData,
+    ) -> Outlook {
+        let survey = mariadb::survey(&resource.need.parameters);
+        let remarks = [
+            refusal(&survey),
+            second_owner(resource.need, needs),
+            unsafe_tables(&survey),
+        ];
+        for remark in remarks.into_iter().flatten() {
+            taker.remark(remark);
+        }
+        let outlook = Outlook {
+            is_adopted: survey.is_running,
+            is_refused: survey.refusal.is_some(),
+            ..Outlook::default()
+        };
+        data.mariadb = Some(Server {
+            resource: resource.need.id.clone(),
+            chosen_node: resource.chosen_node(),
+            survey,
+        });
+        outlook
+    }
+
+    fn judge(&self, nodes: &[(&str, &NodeData)]) -> Verdict {
+        let servers = nodes
+            .iter()
+            .filter_map(|(node, it)| Some((*node, it.mariadb.as_ref()?)));
+        adoption::judge(&Vec::from_iter(servers))
+    }
+
+    fn can_be_chosen(&self, report: &Report) -> bool {
+        mariadb::can_be_chosen(report)
+    }
+}
+
+fn refusal(survey: &Survey) -> Option<Remark> {
+    Some(Remark {
+        fails: true,
+        what: survey.refusal.as_ref()?.trim_end_matches('.').to_owned(),
+        next: "correct that, and repeat this command".to_owned(),
+    })
+}
+
+/// A new resource would take the servers of another resource with the same data directory for its own.
+fn second_owner(new: &Need, all: &[Need]) -> Option<Remark> {
+    let datadir = |need: &Need| need.parameter("datadir").map(PathBuf::from);
+    let own = datadir(new)?;
+    let other = all
+        .iter()
+        .find(|it| it.id != new.id && datadir(it).as_ref() == Some(&own))?;
+    Some(Remark {
+        fails: true,
+        what: format!("the resource {} already has the data directory {}", other.id, own.display()),
+        next: "give a second service its own option file with --config, which names another datadir, port and socket".to_owned(),
+    })
+}
+
+fn unsafe_tables(survey: &Survey) -> Option<Remark> {
+    let tables = &survey.unsafe_tables;
+    let named = Vec::from_iter(tables.iter().take(NAMED_TABLES).map(String::as_str)).join(", ");
+    let named = match tables.len().saturating_sub(NAMED_TABLES) {
+        0 => named,
+        more => format!("{named} and {more} more"),
+    };
+    (!tables.is_empty()).then(|| {
+        warning(
+            format!("a crash or a failover can lose writes to these tables, because their engine is not InnoDB: {named}"),
+            "convert each table on the primary: ALTER TABLE name ENGINE=InnoDB",
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_tables_with_another_engine_are_named() {
+        let with = |count: usize| {
+            let mut survey = Survey::default();
+            survey
+                .unsafe_tables
+                .extend((0..count).map(|n| format!("shop.t{n} (MyISAM)")));
+            unsafe_tables(&survey).map(|it| it.what)
+        };
+        assert_eq!(with(0), None);
+        assert!(with(1).unwrap().ends_with("not InnoDB: shop.t0 (MyISAM)"));
+        assert!(with(12).unwrap().ends_with("shop.t9 (MyISAM) and 2 more"));
+    }
+}
