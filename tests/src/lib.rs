@@ -5,14 +5,18 @@
 //! which `cargo xtask test` counts.
 
 pub mod cluster;
+pub mod data_disk;
 pub mod debian;
 pub mod fence_agents;
 pub mod hosts;
 pub mod lab;
+pub mod mariadb;
 mod memory;
+pub mod namespaces;
 pub mod reader;
 pub mod sshd;
 mod wait;
+pub mod writer;
 
 pub use memory::folder_in_memory;
 pub use wait::Wait;

@@ -28,6 +28,8 @@ pub const TOOLS: &[&str] = &[
     "kmod",
     "libnfs-utils",
     "libxml2-utils",
+    "mariadb-backup",
+    "mariadb-server",
     "nfs-ganesha",
     "nfs-ganesha-vfs",
     "nftables",

@@ -12,7 +12,7 @@ mod data;
 mod fence_agents;
 pub(crate) mod keepalived;
 mod known;
-mod namespaces;
+pub(crate) mod mariadb;
 pub(crate) mod patroni;
 mod play;
 pub(crate) mod sentinel;
@@ -26,6 +26,7 @@ use crate::{
     run::{self, root},
     tally::Tally,
 };
+use ::tests::{namespaces, writer::now_ms};
 use clap::Args;
 use compare::{Difference, Part, compare};
 use play::{Played, play};
@@ -35,7 +36,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
     thread,
-    time::{Instant, UNIX_EPOCH},
+    time::Instant,
 };
 
 const SEQUENCES: &str = "tests/suites/src/beside/sequences";
@@ -231,12 +232,6 @@ fn both<T: Send>(one: impl FnOnce() -> T + Send, other: impl FnOnce() -> T) -> (
             Err(panic) => std::panic::resume_unwind(panic),
         }
     })
-}
-
-fn now_ms() -> u64 {
-    UNIX_EPOCH
-        .elapsed()
-        .map_or(0, |time| time.as_millis() as u64)
 }
 
 fn in_words(found: &Difference) -> String {

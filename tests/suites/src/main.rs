@@ -59,7 +59,7 @@ enum Task {
     Bench {
         /// What to measure.
         what: Benchmark,
-        /// For `stalls`, `pair`, `busy`, `keepalived`, `patroni` and `sentinel`: measure only the rows whose names contain this text.
+        /// For `stalls`, `pair`, `busy`, `keepalived`, `patroni`, `sentinel` and `mariadb`: measure only the rows whose names contain this text.
         #[arg(
             long,
             value_name = "TEXT",
@@ -67,7 +67,7 @@ enum Task {
             hide_default_value = true
         )]
         only: String,
-        /// Number of runs [default: 10, and 5 for `pair`, `busy`, `keepalived`, `patroni` and `sentinel`].
+        /// Number of runs [default: 10, and 5 for `pair`, `busy`, `keepalived`, `patroni`, `sentinel` and `mariadb`].
         #[arg(long)]
         runs: Option<u32>,
         #[command(flatten)]
@@ -110,6 +110,8 @@ enum Benchmark {
     Patroni,
     /// The time without writes to Redis in a power loss, a crash, a hang and a switchover, beside Debian's Redis Sentinel.
     Sentinel,
+    /// The time without writes to MariaDB in a power loss, a crash and a switchover, beside Debian's agent under Pacemaker, and the commits per second.
+    Mariadb,
     /// Memory and processor time of an idle node, beside Debian's Pacemaker.
     Idle,
     /// Processor time and memory of every tool on a file with 200 resources, and with 2,000.
@@ -149,7 +151,8 @@ fn main() -> ExitCode {
                 | Benchmark::Busy
                 | Benchmark::Keepalived
                 | Benchmark::Patroni
-                | Benchmark::Sentinel => 5,
+                | Benchmark::Sentinel
+                | Benchmark::Mariadb => 5,
                 _ => 10,
             });
             return match what {
@@ -161,6 +164,7 @@ fn main() -> ExitCode {
                 Benchmark::Keepalived => beside::keepalived::keepalived(runs, &only),
                 Benchmark::Patroni => beside::patroni::patroni(runs, &only),
                 Benchmark::Sentinel => beside::sentinel::sentinel(runs, &only),
+                Benchmark::Mariadb => beside::mariadb::mariadb(runs, &only),
                 Benchmark::Idle => beside::stalls::idle(),
                 Benchmark::Tools => bench_tools::tools(runs),
                 Benchmark::Sizes => bench_cluster::sizes(runs),

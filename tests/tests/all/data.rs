@@ -6,6 +6,7 @@
 mod clients;
 mod distributions;
 mod guards;
+mod mariadb;
 mod postgresql;
 mod redis_adoption;
 mod redis_copies;

@@ -98,8 +98,13 @@ pub(crate) fn save_logs(side: &Side, to: &Path) {
         fs::copy(side.events(), to.join("events.jsonl"))?;
         for node in side.nodes() {
             let own = side.dir().join("nodes").join(node);
-            let folders = ["log", "server-log", "postgresql/server-log"]
-                .map(|folder| fs::read_dir(own.join(folder)));
+            let folders = [
+                "log",
+                "server-log",
+                "postgresql/server-log",
+                "peer/log/pacemaker",
+            ]
+            .map(|folder| fs::read_dir(own.join(folder)));
             for log in folders.into_iter().flatten().flatten().flatten() {
                 let name = format!("{node}-{}", log.file_name().display());
                 fs::copy(log.path(), to.join(name))?;

@@ -1,17 +1,11 @@
 //! Judges what a client has noted: which acknowledged writes are lost, and for how long none was acknowledged.
 
+pub(crate) use ::tests::writer::Acknowledged;
+
 use std::{collections::BTreeSet, ops::Range};
 
 /// A longer time between two acknowledgements is an outage. A shorter one may be due to a busy machine.
 const STALL_MS: u64 = 500;
-
-/// A write that the database has promised to keep. No number is written twice, so a later write cannot hide a loss.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Acknowledged {
-    pub(crate) number: u64,
-    /// Milliseconds since the epoch.
-    pub(crate) at_ms: u64,
-}
 
 /// Returns the acknowledged writes that the database lacks. It may have further ones, whose answer did not arrive.
 pub(crate) fn lost(writes: &[Acknowledged], present: &BTreeSet<u64>) -> Vec<Acknowledged> {

@@ -11,6 +11,7 @@ use crate::beside::{
     sequence::Item,
     side::{Kind, Setup, Side, are_online, wait},
 };
+use ::tests::data_disk;
 use serde_json::{Value, json};
 use std::{
     fs::{self, File},
@@ -88,7 +89,7 @@ impl Cluster {
         }
         for node in plan.nodes {
             for folder in plan.data_disks() {
-                let added = self.host(node).add_data_disk(folder);
+                let added = data_disk::add(self.side.dir(), node, folder);
                 added.map_err(|e| format!("give {node} a disk: {e}"))?;
             }
         }

@@ -27,24 +27,9 @@ fsfreeze --freeze root/var/lost+found
 trap 'fsfreeze --unfreeze root/var/lost+found; rm -f run/disk-hangs' EXIT
 : >run/disk-hangs"#;
 
-/// Gives the database a disk that writes nothing until it is told to.
-const ADD_DATA_DISK: &str = r#"
-mkdir -p "$1"
-EXT2FS_NO_MTAB_OK=1 mkfs.ext4 -q -E lazy_itable_init=0,assume_storage_prezeroed=1 "$1".ext4 1G >/dev/null
-mount -o loop,commit=600 "$1".ext4 "$1""#;
-
 const DATA_DISK_HANGS: &str = r#"
 fsfreeze --freeze "$1"/lost+found
 trap 'fsfreeze --unfreeze "$1"/lost+found 2>/dev/null || :' EXIT"#;
-
-/// The call is `EXT4_IOC_SHUTDOWN` without a flush of the journal. Other nodes may still have the old mount, so the new one is of a copy.
-const FORGET_UNSYNCED: &str = r#"
-fsfreeze --unfreeze "$1"/lost+found 2>/dev/null || :
-perl -e 'open my $disk, "<", "$ARGV[0]/lost+found" or die $!; my $how = pack "I", 2; ioctl $disk, 0x8004587D, $how or die $!' "$1"
-cp --sparse=always "$1".ext4 "$1".after
-umount --lazy "$1"
-mv "$1".after "$1".ext4
-mount -o loop,commit=600 "$1".ext4 "$1""#;
 
 /// Moves all processes of a node but the first, `$0`, to a control group that allows no new one.
 const NO_FORK: &str = r#"
@@ -75,20 +60,8 @@ impl Host<'_> {
         self.on_disk(USE_EXT4).map(drop)
     }
 
-    /// Gives a node that is off a disk for its database.
-    pub(super) fn add_data_disk(self, folder: &str) -> io::Result<()> {
-        self.in_lab(ADD_DATA_DISK, &["--mount"], folder).map(drop)
-    }
-
     pub(super) fn hang_data_disk(self, folder: &str) -> io::Result<HostFault> {
-        self.in_lab(DATA_DISK_HANGS, &["--mount"], folder)
-    }
-
-    /// Drops what the database of a node that is no longer running has written without `fsync`.
-    pub(super) fn forget_unsynced(self, folder: &str) -> io::Result<()> {
-        // `umount` reads `/proc/self`, which only the lab's own processes have there.
-        self.in_lab(FORGET_UNSYNCED, &["--mount", "--pid"], folder)
-            .map(drop)
+        self.in_lab(DATA_DISK_HANGS, folder)
     }
 
     pub(super) fn fill_disk(self) -> io::Result<HostFault> {
@@ -116,16 +89,15 @@ impl Host<'_> {
 
     /// Runs a script in the node's folder, among the lab's mounts.
     fn on_disk(self, script: &str) -> io::Result<HostFault> {
-        self.in_lab(script, &["--mount"], "")
+        self.in_lab(script, "")
     }
 
-    /// `namespaces` are options of `nsenter`. The script has the `folder` of the database as `$1`.
-    fn in_lab(self, script: &str, namespaces: &[&str], folder: &str) -> io::Result<HostFault> {
+    /// The script has the `folder` of the database as `$1`.
+    fn in_lab(self, script: &str, folder: &str) -> io::Result<HostFault> {
         let daemon = listener(&self.lab.join("lab.sock"))?;
         let mut shell = Command::new("nsenter");
         shell
-            .args(["--target", &daemon])
-            .args(namespaces)
+            .args(["--target", &daemon, "--mount"])
             .args(["env", "--chdir"])
             .arg(self.lab.join("nodes").join(self.node));
         HostFault::begin(

@@ -15,6 +15,7 @@ use crate::beside::{
     namespaces, now_ms,
     side::Kind,
 };
+use ::tests::data_disk;
 use serde_json::json;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -316,8 +317,9 @@ impl Player<'_, '_> {
         for node in self.plan.nodes {
             if !running.contains(node) && self.forgetful.insert(node) {
                 let mut folders = self.plan.data_disks().iter();
-                let forgotten =
-                    folders.try_for_each(|it| self.cluster.host(node).forget_unsynced(it));
+                let forgotten = folders.try_for_each(|it| {
+                    data_disk::forget_unsynced(self.cluster.side.dir(), node, it)
+                });
                 forgotten.map_err(|e| format!("cut the power of the disk of {node}: {e}"))?;
             }
         }
