@@ -1,19 +1,11 @@
 //! `systole compare`: finds what the resources need and is missing or different on some node, before a failover does.
 
-mod boot;
-pub(crate) mod durability;
-pub(crate) mod findings;
-pub(crate) mod inventory;
-pub(crate) mod legacy;
-pub(crate) mod listening;
-pub(crate) mod machine;
-pub(crate) mod need;
-pub(crate) mod rivals;
 mod schedule;
-pub(crate) mod survey;
-mod switch_over;
 
-use crate::report::{self, Report};
+use crate::{
+    inspection::{findings, legacy, survey},
+    report::{self, Report},
+};
 use clap::Parser;
 use client::{Failure, exit, source::Source, values};
 use serde_json::json;

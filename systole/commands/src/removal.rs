@@ -1,7 +1,8 @@
 //! Stops resources, and removes them, what refers to them, and what their agents have stored in the cluster.
 
 use crate::{
-    configuration as config, database,
+    configuration as config,
+    inspection::database,
     parts::{self, IDLE_LOOKS},
     progress::Progress,
     scope::Scope,

@@ -13,9 +13,9 @@ mod steering;
 mod worker;
 
 use crate::{
-    compare::survey,
     configuration as config,
     forecast::{self, Forecast, Goal},
+    inspection::survey,
     parts::PAUSE,
     progress::Progress,
     report::Report,

@@ -1,7 +1,7 @@
 //! `systole node task`: the process in which crmd performs a task on its node. The task comes on standard input, and the answer
 //! goes to standard output. It has no rights but those of whoever starts it.
 
-use crate::{compare::survey, rolling::permit::Permit};
+use crate::{inspection::survey, rolling::permit::Permit};
 use client::{Failure, exit, output::print, source::Source};
 use dashboard::commands::Command;
 use proto::tasks::{Message as _, Task, task::Kind};

@@ -1,7 +1,11 @@
 //! Comparison on a schedule: a clone whose monitor compares its node with what the others have published.
 
-use super::{findings, inventory::Inventory, survey};
-use crate::{configuration as config, removal, report::Report};
+use crate::{
+    configuration as config,
+    inspection::{findings, inventory::Inventory, survey},
+    removal,
+    report::Report,
+};
 use cib::{Element, options::operation::ON_FAIL};
 use client::{Failure, source::Source, time};
 use scheduler::view::View;

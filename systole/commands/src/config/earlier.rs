@@ -1,7 +1,7 @@
 //! `systole config rollback`: goes back to one of the versions that this node keeps beside `cib.xml`.
 
 use super::change::{self, Change, Consent, Origin, Reach};
-use crate::{compare::survey, report::Report};
+use crate::{inspection::survey, report::Report};
 use cib::{
     Element, Version, lasting, marks,
     options::{OptionPersistence, cluster::HOLD_FEATURE_LEVEL},

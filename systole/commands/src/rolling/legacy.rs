@@ -9,8 +9,9 @@ use super::{
     steering, worker,
 };
 use crate::{
-    compare::{legacy::lacking_the_agent, survey},
-    configuration as config, order,
+    configuration as config,
+    inspection::{legacy::lacking_the_agent, survey},
+    order,
     parts::PAUSE,
     progress::Progress,
 };

@@ -8,7 +8,7 @@ use super::{
     plan::{Phase, Plan, tell},
     worker,
 };
-use crate::compare::survey;
+use crate::inspection::survey;
 use client::{Failure, source::Source, unit};
 
 const WORD: &str = "systole-rolling-outcome";

@@ -11,10 +11,10 @@ use super::{
     wish::{Template, Wish},
 };
 use crate::{
-    compare::{findings::Finding, survey},
     configuration as config,
-    database::{self, Adoption, FirstPrimary},
     forecast::Goal,
+    inspection::database::{self, Adoption, FirstPrimary},
+    inspection::{findings::Finding, survey},
     order::{Manner, Order},
     parts::{self, IDLE_LOOKS},
     progress::Progress,

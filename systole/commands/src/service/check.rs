@@ -5,8 +5,8 @@ use super::{
     settings::{self, PARAMETERS},
 };
 use crate::{
-    compare::{listening, survey},
     configuration::{self as config, ADDRESS_AGENT, ROUTE_AGENT, SERVICE, TEMPLATE},
+    inspection::{listening, survey},
     removal,
 };
 use cib::{
@@ -296,7 +296,7 @@ fn main_resource<'c>(configuration: &'c Element, name: &str) -> Result<&'c Eleme
     };
     let is_on = |option| config::meta(main, option).and_then(cib::value::boolean) == Some(true);
     let why = match (main.name(), config::meta(main, TEMPLATE)) {
-        (_, Some(template)) if crate::database::is_template(template) => {
+        (_, Some(template)) if crate::inspection::database::is_template(template) => {
             "its agent asks the server by itself"
         }
         (_, Some("vm" | "job")) => "a check asks a server on the node itself",

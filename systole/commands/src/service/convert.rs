@@ -2,8 +2,8 @@
 
 use super::{copies, subject::Subject, template};
 use crate::{
-    compare::{findings::Finding, survey},
     configuration as config,
+    inspection::{findings::Finding, survey},
     order::{Manner, Order},
     pgsql, removal,
     report::Report,

@@ -1,8 +1,8 @@
 //! The services of a cluster and their state; `systole service list`.
 
 use crate::{
-    compare::survey,
     configuration::{self as config, ADDRESS_AGENT, SERVICE, TEMPLATE},
+    inspection::survey,
     parts,
     report::Report,
 };

@@ -1,6 +1,6 @@
 //! Asks `crm_verify` and `systole status` about the problems of a proposed service, and which failures it would not survive.
 
-use crate::compare::findings::Finding;
+use crate::inspection::findings::Finding;
 use cib::{Element, schema::Problem};
 use client::{Failure, source::Source, time};
 use diagnosis::{

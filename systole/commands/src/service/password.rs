@@ -3,7 +3,7 @@
 //! The configuration gets only a reference, as from `cibsecret`, and every member gets a file that only root can read.
 
 use super::settings::{self, PARAMETERS};
-use crate::{configuration as config, database};
+use crate::{configuration as config, inspection::database};
 use cib::{Element, secrets::Secret};
 use client::{
     Failure, exit,

@@ -3,7 +3,7 @@
 use super::subject::Subject;
 use crate::{
     configuration as config,
-    database::{self, Database},
+    inspection::database::{self, Database},
     order::{Manner, Order},
     report::Report,
 };

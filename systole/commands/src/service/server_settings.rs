@@ -6,7 +6,8 @@ use super::{
     subject::Subject,
 };
 use crate::{
-    configuration as config, database, forecast,
+    configuration as config, forecast,
+    inspection::database,
     order::{Manner, Order},
     report::Report,
 };

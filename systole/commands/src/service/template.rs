@@ -289,7 +289,7 @@ impl Maker<'_> {
         if self.template == Template::Redis && resource.name() == "clone" {
             return FAILURE_TIMEOUT_S;
         }
-        let is_anywhere = !crate::database::is_template(&self.template.to_string());
+        let is_anywhere = !crate::inspection::database::is_template(&self.template.to_string());
         let nodes = self.view.nodes.iter();
         let nodes = nodes.filter(|node| is_anywhere || node.kind == NodeKind::Member);
         let nodes_between = nodes.count().saturating_sub(2).min(MOST_TURNS);

@@ -1,6 +1,6 @@
 //! Reads and judges PostgreSQL's own settings: with which of them are commits lost, or can no standby follow?
 
-use crate::compare::{durability::warning, inventory::Remark, machine};
+use crate::inspection::{durability::warning, inventory::Remark, machine};
 use std::{
     path::{Path, PathBuf},
     process::Command,

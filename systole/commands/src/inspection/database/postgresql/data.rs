@@ -1,12 +1,12 @@
 //! Judges the data that the nodes have for a new PostgreSQL service, which starts from that of one of them.
 
-use crate::compare::{findings::Finding, machine};
+use crate::inspection::{findings::Finding, machine};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
 /// The data directory of one resource on one node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(in crate::database) struct Directory {
+pub(in crate::inspection::database) struct Directory {
     pub(super) path: String,
     /// The service is to start from this one.
     pub(super) is_source: bool,

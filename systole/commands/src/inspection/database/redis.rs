@@ -6,14 +6,14 @@ mod units;
 
 use super::{Adoption, Database, NewResource, NodeData, Outlook, Paths, Verdict};
 use crate::{
-    compare::{
+    configuration as config,
+    inspection::{
         durability::warning,
         inventory::{Kind, Remark, Taker},
         machine::{self, Unit},
         need::Need,
         rivals,
     },
-    configuration as config,
 };
 use adoption::Server;
 use cib::Element;

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     configuration as config,
-    database::{NewResource, NodeData, Outlook},
+    inspection::database::{NewResource, NodeData, Outlook},
     ocf::compare,
     validation::{self, Objection},
 };
@@ -27,7 +27,7 @@ use std::{
 
 /// What one node has of the things that resources need.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Inventory {
+pub(crate) struct Inventory {
     pub(super) items: Vec<Item>,
     pub(super) remarks: BTreeSet<Remark>,
     /// What the node has for a new database.
@@ -88,7 +88,7 @@ impl Item {
 
 impl Inventory {
     /// The inventory for all resources that may run on this node.
-    pub(super) fn of_configured(document: &Element, node: &str) -> Self {
+    pub(crate) fn of_configured(document: &Element, node: &str) -> Self {
         let needs = Need::all(document, node);
         let mut taker = Taker::new(&needs);
         needs.iter().for_each(|need| taker.resource(need));

@@ -3,7 +3,7 @@
 use super::{rivals, survey, switch_over};
 use crate::{
     configuration as config,
-    database::{self, Database},
+    inspection::database::{self, Database},
 };
 use cib::Element;
 use client::time;

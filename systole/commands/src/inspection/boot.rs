@@ -2,7 +2,7 @@
 //! generator links it to a target, that a socket activates it, or that another unit depends on it.
 
 use super::{inventory::Remark, machine::Unit};
-use crate::database;
+use crate::inspection::database;
 
 /// The standard systemd targets of a boot, separated by spaces. A unit that one of them depends on is assumed to start at every boot.
 const BOOT_TARGETS: &str =

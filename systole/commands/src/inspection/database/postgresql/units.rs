@@ -1,7 +1,7 @@
 //! Names the units with which packages start PostgreSQL, and decides whether one conflicts with a cluster resource. A unit conflicts if
 //! its server is the resource's own, or uses the same port or data. A server whose configuration cannot be read counts as conflicting.
 
-use crate::compare::{machine::Unit, rivals};
+use crate::inspection::{machine::Unit, rivals};
 use std::{
     collections::BTreeMap,
     fs,

@@ -1,6 +1,6 @@
 //! Judges Redis's own settings and files: does a killed process or a blackout lose acknowledged writes?
 
-use crate::compare::{durability::warning, inventory::Remark};
+use crate::inspection::{durability::warning, inventory::Remark};
 use ocf_agents::redis::Persistence;
 
 /// A snapshot without keys has only a few fields about the server, and is shorter than this.

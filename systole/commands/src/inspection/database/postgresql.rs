@@ -5,7 +5,7 @@ pub(crate) mod settings;
 mod units;
 
 use super::{Database, FirstPrimary, NewResource, NodeData, Outlook, Paths, Verdict};
-use crate::compare::{
+use crate::inspection::{
     inventory::{Remark, Taker},
     machine::Unit,
     need::Need,

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     configuration as config,
-    database::{self, Adoption},
+    inspection::database::{self, Adoption},
     progress::Progress,
     tasks,
 };
@@ -172,13 +172,13 @@ fn to_json(inventory: &Inventory) -> Result<String, Failure> {
     serde_json::to_string(inventory).map_err(|e| Failure::new(exit::ERROR, e.to_string()))
 }
 
-pub(super) fn publish(source: &mut Source, name: &str, own: &Inventory) -> Result<(), Failure> {
+pub(crate) fn publish(source: &mut Source, name: &str, own: &Inventory) -> Result<(), Failure> {
     let (node, text) = (source.own_node(), to_json(own)?);
     config::set_transient(source, &node, &format!("{PRIVATE}{name}"), Some(text))
 }
 
 /// The inventories that have been published under this name, by node.
-pub(super) fn published(
+pub(crate) fn published(
     source: &mut Source,
     name: &str,
 ) -> Result<BTreeMap<String, Inventory>, Failure> {

@@ -1,11 +1,11 @@
 //! Judges the servers of Redis that already run, and that a new service would take over with their roles.
 
-use crate::compare::findings::Finding;
+use crate::inspection::findings::Finding;
 use serde::{Deserialize, Serialize};
 
 /// The server of a new resource on one node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(in crate::database) struct Server {
+pub(in crate::inspection::database) struct Server {
     pub(super) resource: String,
     pub(super) run_id: String,
     pub(super) is_primary: bool,

@@ -1,15 +1,15 @@
 //! Chooses the first primary of a new MariaDB service from the data that the nodes have, and objects if other data is in the way.
 
 use crate::{
-    compare::findings::Finding,
-    database::{Adoption, Verdict},
+    inspection::database::{Adoption, Verdict},
+    inspection::findings::Finding,
 };
 use ocf_agents::mariadb::{ADOPTS, Survey};
 use serde::{Deserialize, Serialize};
 
 /// The server of a new resource on one node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(in crate::database) struct Server {
+pub(in crate::inspection::database) struct Server {
     pub(super) resource: String,
     /// The node that `--from` names.
     pub(super) chosen_node: Option<String>,

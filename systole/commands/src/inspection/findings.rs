@@ -54,7 +54,7 @@ impl Finding {
 type Seen<'i> = Vec<(&'i str, &'i Item)>;
 
 /// Returns everything that is missing, different or wrong; the worst first.
-pub(super) fn of(inventories: &BTreeMap<String, Inventory>) -> Vec<Finding> {
+pub(crate) fn of(inventories: &BTreeMap<String, Inventory>) -> Vec<Finding> {
     let mut items: BTreeMap<(Kind, &str), Seen> = BTreeMap::new();
     let mut remarks: BTreeMap<&Remark, Vec<String>> = BTreeMap::new();
     for (node, inventory) in inventories {

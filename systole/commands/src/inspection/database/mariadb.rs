@@ -4,7 +4,7 @@ pub(super) mod adoption;
 
 use super::{Database, FirstPrimary, NewResource, NodeData, Outlook, Paths, Verdict};
 use crate::{
-    compare::{
+    inspection::{
         durability::warning,
         inventory::{Kind, Remark, Taker},
         machine::Unit,

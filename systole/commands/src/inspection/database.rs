@@ -7,13 +7,13 @@ pub(crate) mod postgresql;
 mod redis;
 
 use crate::{
-    compare::{
+    configuration as config,
+    inspection::{
         findings::Finding,
         inventory::{Remark, Taker},
         machine::Unit,
         need::Need,
     },
-    configuration as config,
 };
 use cib::Element;
 use crmd_core::copies::Report;

@@ -30,7 +30,7 @@ const ABANDONED_S: i64 = 300;
 type Answers = (BTreeMap<String, Inventory>, Vec<String>);
 
 /// Asks these nodes about the configured resources, or about `new` ones.
-pub(super) fn ask(
+pub(crate) fn ask(
     source: &mut Source,
     new: Option<&Element>,
     nodes: &[String],
@@ -49,7 +49,7 @@ pub(super) fn ask(
 }
 
 /// Answers a question on this node.
-pub(super) fn answer(source: &mut Source, id: &str, question: &str) -> Result<(), Failure> {
+pub(crate) fn answer(source: &mut Source, id: &str, question: &str) -> Result<(), Failure> {
     let additions = if question == EVERYTHING { "" } else { question };
     let inventory = survey::inventory(source, additions)?;
     survey::publish(source, id, &inventory)
