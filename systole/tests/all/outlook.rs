@@ -244,17 +244,21 @@ fn a_replica_of_debians_mariadb_is_a_successor_without_a_score() {
     assert!(!shown.contains("OUT OF SERVICE"), "{shown}");
 
     // The primary takes part in the election if it is only demoted, and may win it.
-    place.expect("service move db --dry-run", 107, "");
+    place.expect(
+        "service move db --dry-run",
+        113,
+        "would not run on any other node",
+    );
 
     place.write("cib.xml", &place.cib().replace("mariadb", "mysql"));
-    place.expect(standby, 107, "OUT OF SERVICE");
+    place.expect(standby, 0, "OUT OF SERVICE");
 }
 
 #[test]
 fn a_replica_of_debians_mariadb_that_has_failed_is_no_successor() {
     let failed = Node::runs().did("last_failure", "monitor", 1, FAILED_S);
     let place = db("", "", [primary(), failed]);
-    place.expect("node standby alpha --dry-run", 107, "OUT OF SERVICE");
+    place.expect("node standby alpha --dry-run", 0, "OUT OF SERVICE");
 }
 
 #[test]
