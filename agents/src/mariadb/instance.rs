@@ -20,7 +20,7 @@ use crate::{
     programs::{Mishap, in_seconds},
     readers,
     record::{PROPERTY, Record},
-    scratch::{self, Locked},
+    scratch::{self, Locked, now_ms},
 };
 use crmd_core::copies::{self, Advice, Report};
 use ocf_runner::OcfCode;
@@ -34,6 +34,8 @@ use std::{
 const SECOND_CHANCE: Duration = Duration::from_secs(1);
 /// A busy server has so many times the `hang_timeout` for an answer.
 const BUSY: u32 = 4;
+/// A replica keeps its readers for this long while it connects to a new primary, and is not yet recorded as current again.
+const REJOINING_MS: u64 = 10_000;
 /// With less room than this, the server may be unable to extend its logs.
 const LEAST_ROOM_BYTES: u64 = 32 << 20;
 
@@ -529,7 +531,12 @@ impl<'c> Instance<'c> {
             false => self.note_on_old_data(&service, &me),
         };
         let has_readers = call.parameter(READERS).and_then(cib::value::boolean) == Some(true);
-        let readable = readers::score(&report, score != NEVER)
+        let run = &mut self.state.run;
+        run.current_at_ms = (score != NEVER).then(now_ms).or(run.current_at_ms);
+        let was_just_current = run
+            .current_at_ms
+            .is_some_and(|ms| now_ms() < ms + REJOINING_MS);
+        let readable = readers::score(&report, was_just_current)
             .filter(|_| has_readers && !is_stale && hints.port.is_some());
         report.for_agents = serde_json::to_value(hints).unwrap_or_default();
         let cluster = self.cluster()?;

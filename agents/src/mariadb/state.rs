@@ -42,6 +42,8 @@ pub(super) struct Run {
     /// The server has left the last question unanswered.
     pub(super) is_silent: bool,
     pub(super) has_account: bool,
+    /// When the copy could last have been promoted.
+    pub(super) current_at_ms: Option<u64>,
     /// It is present while the server is the primary.
     pub(super) leading: Option<Leading>,
     /// It is present while the server receives from a primary.
