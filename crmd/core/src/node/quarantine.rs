@@ -1,4 +1,4 @@
-//! Carries out the way out of quarantine ([`crate::member::log::quarantine`]).
+//! Carries out the way out of quarantine ([`crate::member::quarantine`]).
 
 use super::Node;
 use crate::{
