@@ -1,4 +1,4 @@
-//! Carries out the way out of quarantine ([`crate::member::quarantine`]).
+//! Carries out the way out of quarantine, which `member::quarantine` decides.
 
 use super::Node;
 use crate::{
