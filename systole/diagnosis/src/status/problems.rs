@@ -16,6 +16,8 @@ use scheduler::view::{Kind, Node, NodeIndex, NodeKind, Resource, ResourceIndex, 
 use serde::Serialize;
 use std::fmt;
 
+const END_PAUSE: &str = "to end the pause: systole fence enable";
+
 /// Something wrong, and what to do about it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Problem {
@@ -176,6 +178,13 @@ fn problem_when_alone(view: &View, cluster: &Cluster, own: &str, alone: Alone) -
     }
     let (others, confirm) = (names.join(" and "), for_each("--confirm", &names));
     match alone {
+        Alone::FencesIn(_) if !cluster.fencing_pauses.is_empty() => problem(
+            format!(
+                "{own} hears no other node and is half of the cluster. Fencing is paused, so {own} does not fence {others}. \
+                 {own} keeps its running resources but starts nothing."
+            ),
+            format!("{END_PAUSE}; or, once you have seen that it is off: {confirm}"),
+        ),
         Alone::FencesIn(ms) => problem(
             format!(
                 "{own} hears no other node and is half of the cluster: it is fencing {others}, or will within {} s, and then continues alone. \
@@ -244,6 +253,12 @@ fn problem_of_half(view: &View, cluster: &Cluster, own: &str, alone: Alone) -> O
         lost.join(" and ")
     );
     match alone {
+        Alone::FencesIn(_) if !cluster.fencing_pauses.is_empty() => Some(problem(
+            format!(
+                "{what}. Fencing is paused, so this half does not fence the other half. Resources keep running here, but nothing starts."
+            ),
+            format!("{END_PAUSE}; or, {confirm}"),
+        )),
         Alone::FencesIn(ms) => Some(problem(
             format!(
                 "{what}: it is fencing the other half, or will within {} s, and then takes over. If that half is alive, it fences first.",

@@ -91,6 +91,21 @@ fn a_pair_promises_no_fencing_that_would_not_happen() {
 }
 
 #[test]
+fn a_pair_that_has_lost_a_node_in_a_pause_announces_no_fencing() {
+    let paused = answer(None, |_, live| {
+        live.alone = Some(Alone::FencesIn(0));
+        (live.members[1].state, live.members[1].silent_ms) = ("lost".to_owned(), 60_000);
+        live.pauses.push(PauseView {
+            left_ms: 600_000,
+            ..PauseView::default()
+        });
+    });
+    let said = first_problem(&paused);
+    assert!(said.contains("Fencing is paused"), "{said}");
+    assert!(said.contains("systole fence enable"), "{said}");
+}
+
+#[test]
 fn a_node_without_a_coordinator_may_lack_the_last_change() {
     let booted = answer(None, |_, live| {
         live.term = 0;
