@@ -50,8 +50,8 @@ pub(super) fn findings(all: &[(&str, &Directory)]) -> Vec<Finding> {
             )
         } else {
             Finding::warning(
-                format!("The copy in {path} on {node} will be set aside, and replaced with one from {first}."),
-                "delete it when you are sure that you do not need it",
+                format!("The copy in {path} on {node} becomes a standby of {first}. If the copy cannot follow {first}, it is set aside and replaced."),
+                "if the copy is set aside, delete it when you are sure that you do not need it",
             )
         };
         Finding {
