@@ -12,11 +12,12 @@ const OUTAGES: &str =
     "shutdown,stop,crash,boot,cut,heal,standby,online,maintain,resume,change,revoke,confirm,lift";
 
 /// Series with fixed seeds, so that the verdict on a commit can be repeated.
-const FIXED: [(&str, &str); 11] = [
+const FIXED: [(&str, &str); 12] = [
     ("sim", "--runs 100"),
     ("sim", "--runs 16 --broken-agent"),
     ("sim", "--runs 16 --twist SlowOperations"),
     ("sim", "--seed 2097010108 --twist SlowOperations"),
+    ("sim", "--seed 2099020271 --twist SlowOperations"),
     ("sim", "--runs 24 --twist Locks"),
     ("sim", "--seed 2099030241 --twist Locks"),
     ("sim", "--runs 16 --twist FailingStops"),

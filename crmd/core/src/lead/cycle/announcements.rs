@@ -198,9 +198,11 @@ impl Announcements {
                         is_unwarned: true,
                         ..Owed::default()
                     };
-                    self.owed
-                        .entry(Operation::new(resource, node, name))
-                        .or_insert(owed);
+                    let operation = Operation::new(resource, node, name);
+                    // A notification from before the fencing is about an operation that has failed, or that may still be running.
+                    if self.owed.get(&operation).is_none_or(|it| it.is_sent) {
+                        self.owed.insert(operation, owed);
+                    }
                 }
             }
         }
@@ -286,6 +288,15 @@ mod tests {
             synapses: vec![synapse],
             ..Graph::default()
         }
+    }
+
+    #[test]
+    fn a_notification_from_before_a_fencing_does_not_settle_what_the_fencing_implies() {
+        let mut owed = Announcements::default();
+        owed.owe("db", "b", "demote").is_sent = true;
+        owed.planned(&announcing(), |node| node == "b");
+        owed.settle(std::iter::empty);
+        assert_eq!(owed.published().len(), 1);
     }
 
     #[test]
