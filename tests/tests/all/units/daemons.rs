@@ -49,6 +49,16 @@ impl Units {
         })
     }
 
+    /// Waits until a monitor has saved that the server of the unit `name` listens on `port`.
+    fn wait_until_port_is_recorded(&self, name: &str, port: u16) {
+        let (node, _) = self.find(&format!("server {port}"));
+        let read_ports = format!("sed -n 5p /run/systemd/system/{name}.service.d/systole.server");
+        let ports = || self.0.sh(node, &read_ports).text;
+        let what = format!("a monitor has saved port {port}");
+        let is_saved = || ports().contains(&format!("{port:04X}"));
+        Wait::USUAL.until_or_show(&what, is_saved, ports);
+    }
+
     fn send(&self, signal: &str, title: &str) {
         let (node, id) = self.find(title);
         self.0.on(node, &format!("kill -{signal} {id}"));
@@ -91,8 +101,9 @@ fn sessions_and_orphans_do_not_hide_a_dead_server() {
     let Some(units) = boot("a dead server with sessions", &services) else {
         return;
     };
-    // Give the monitors time to save the ports on which the servers listen.
-    sleep(Duration::from_secs(2));
+    for (name, port) in services {
+        units.wait_until_port_is_recorded(name, port.trim().parse().unwrap());
+    }
     units.connect(4720, "passive");
     units.connect(4725, "keep");
     units.connect(4730, "orphans");
