@@ -85,6 +85,17 @@ pub(super) fn add_manager(cluster: &Cluster) -> Result {
     )
 }
 
+/// Adds the service `shared` with the template. `more` are further words of the command.
+pub(super) fn add_gfs2(cluster: &Cluster, device: &str, more: &str) -> Result {
+    let option = fsck::MOUNT_OPTION;
+    add_service(
+        cluster,
+        &format!(
+            "shared --template gfs2 --device {device} --directory {DIRECTORY} -p options={option} {more}"
+        ),
+    )
+}
+
 /// Runs the writer wherever the service `shared` runs.
 pub(super) fn add_writer(cluster: &Cluster) -> Result {
     add_service(

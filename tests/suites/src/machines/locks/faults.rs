@@ -1,6 +1,9 @@
 //! The ways in which a node is lost while it holds locks.
 
-use super::workload::Workload;
+use super::{
+    fsck,
+    workload::{Workload, create_spare_files},
+};
 use crate::machines::{
     Result,
     cluster::Cluster,
@@ -39,6 +42,7 @@ impl<'c> Victim<'c> {
     ) -> Result<Self> {
         // Only the shared file system is to lose data.
         node.ask("sync -f /")?;
+        create_spare_files(node)?;
         Ok(Self {
             node,
             survivors: cluster.others(node),
@@ -55,7 +59,9 @@ impl<'c> Victim<'c> {
 
     /// Waits until the survivors have its locks, and write. Returns how long that took.
     pub(in crate::machines) fn is_replaced(&self) -> Result<Duration> {
-        self.workload.recovers(self.run, &self.survivors)
+        let time = self.workload.recovers(self.run, &self.survivors)?;
+        fsck::save_totals_after_replay(&self.survivors)?;
+        Ok(time)
     }
 
     /// Like [`Self::is_replaced`], for a node that keeps running until its BMC switches it off.

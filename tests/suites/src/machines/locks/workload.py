@@ -1,6 +1,7 @@
 """Uses a shared file system in a guest.
 
 write DIR NODE...       writes files and counts, and reports each success on the second serial port
+spare DIR COUNT         creates empty files, which this node's writer renames instead of creating new files
 verify DIR RUN:COUNT... prints the files of these runs that are missing or damaged
 rate FILE SECONDS       prints how often a second it can take and release an fcntl lock
 """
@@ -33,8 +34,20 @@ def write_number(file: int, number: int) -> None:
     os.pwrite(file, b"%*d" % (NUMBER_BYTES, number), 0)
 
 
+def spare_folder() -> str:
+    return f"spare-{os.uname().nodename}"
+
+
+def spare(words: list[str]) -> None:
+    for _ in range(int(words[0]) - len(os.listdir(spare_folder()))):
+        os.mknod(f"{spare_folder()}/{os.urandom(6).hex()}")
+
+
 def write_file(name: str, folder: int) -> None:
-    with open(name, "xb") as file:
+    spares = os.listdir(spare_folder())
+    if spares:
+        os.rename(f"{spare_folder()}/{spares[0]}", name)
+    with open(name, "wb") as file:
         file.write(content(name))
         file.flush()
         os.fsync(file.fileno())
@@ -74,6 +87,7 @@ def write(nodes: list[str]) -> None:
         # A loss of power can cut a line short.
         os.write(port, f"\n{kind} {run} {number} end\n".encode())
 
+    os.makedirs(spare_folder(), exist_ok=True)
     folder, counter = os.open(".", os.O_RDONLY), open_shared("counter")
     claims = {node: open_shared(f"claim-{node}") for node in nodes}
     own = claims.pop(os.uname().nodename)
@@ -119,7 +133,7 @@ def main(verb: str, path: str, *words: str) -> None:
     if not os.path.ismount(path):
         sys.exit(f"nothing is mounted on {path}")
     os.chdir(path)
-    {"write": write, "verify": verify}[verb](list(words))
+    {"write": write, "spare": spare, "verify": verify}[verb](list(words))
 
 
 if __name__ == "__main__":

@@ -19,6 +19,8 @@ use std::{
 const PROGRAM: &str = include_str!("workload.py");
 const RUN: &str = "/usr/bin/python3 -S /root/workload.py";
 const RATE_SECONDS: u32 = 5;
+/// A writer needs at most one new file a second.
+const SPARE_FILES: u32 = 40;
 
 /// Installs the unit `writer`.
 pub(super) fn install(node: &Guest) -> Result {
@@ -28,6 +30,15 @@ pub(super) fn install(node: &Guest) -> Result {
          echo '{unit}' >/etc/systemd/system/writer.service && mkdir -p {DIRECTORY} && sync"
     ))
     .map(drop)
+}
+
+/// Creates the files that the node's writer needs next, so that a fault does not hit the writer while it creates one.
+///
+/// GFS2 reserves the block of a new file in one transaction, waits for a lock, and fills the block in a second transaction. A node that is
+/// lost between the two leaves an unused block, which `fsck.gfs2` reports.
+pub(super) fn create_spare_files(node: &Guest) -> Result {
+    node.ask(&format!("{RUN} spare {DIRECTORY} {SPARE_FILES}"))
+        .map(drop)
 }
 
 /// Returns how often a second the node takes and releases the lock on a file.

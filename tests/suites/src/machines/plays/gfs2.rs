@@ -79,10 +79,7 @@ fn play(stage: &mut Stage, size: usize) -> Result {
     locks::make_gfs2(cluster, &disk)?;
     let workload = Workload::on(&cluster.members())?;
     stage.step("mount", |stage| {
-        locks::add_service(
-            cluster,
-            &format!("shared --template gfs2 --device {disk} --directory {DIRECTORY}"),
-        )?;
+        locks::add_gfs2(cluster, &disk, "")?;
         locks::add_writer(cluster)?;
         workload.goes_on()?;
         let listed = cluster.alpha().ask("dlm_tool ls")?;

@@ -190,6 +190,7 @@ fn mounted_and_written(device: &str, kind: &str) -> String {
         ("device", device),
         ("directory", DIRECTORY),
         ("fstype", kind),
+        ("options", locks::fsck::MOUNT_OPTION),
     ];
     primitive("files", "ocf:heartbeat:Filesystem", &parameters)
         + &primitive("writer", "systemd:writer", &[])

@@ -4,7 +4,7 @@ use crate::machines::{
     Result,
     cluster::{Cluster, on_each},
     guest::Guest,
-    locks::{self, DIRECTORY, MANAGER, faults::Victim, workload::Workload},
+    locks::{self, MANAGER, faults::Victim, workload::Workload},
     play::{Expected, Stage},
     repeat::until,
 };
@@ -57,9 +57,7 @@ fn set_up(cluster: &Cluster) -> Result {
         agent("files", "shared")
     ))?;
     locks::make_gfs2(cluster, SHARED)?;
-    add(format!(
-        "shared --template gfs2 --device {SHARED} --directory {DIRECTORY} --with volume"
-    ))?;
+    locks::add_gfs2(cluster, SHARED, "--with volume")?;
     locks::add_writer(cluster)?;
     add(format!(
         "single --with lvmlockd {}",
