@@ -24,7 +24,10 @@ use client::{
 use crmd_core::lockspaces;
 use process::shell::typed;
 use scheduler::view::{NodeKind, View};
-use std::{collections::BTreeMap, fs, net::SocketAddr, path::Path, process::Command};
+use std::{
+    collections::BTreeMap, fs, net::SocketAddr, os::unix::fs::MetadataExt, path::Path,
+    process::Command,
+};
 
 /// The longest names that `mkfs.gfs2` accepts for a cluster, and for a file system.
 const CLUSTER_NAME_BYTES: usize = 32;
@@ -63,6 +66,9 @@ pub(super) fn inspect(
                 .remarks
                 .extend(without_module("gfs2", "/sys/fs/gfs2"));
             Mount::of(need, device, &cluster, document).inspect(&needs, inventory);
+            let directory = need.parameter("directory").filter(|_| new.is_some());
+            let hidden = directory.and_then(|it| hidden_files(Path::new(it), device));
+            inventory.remarks.extend(hidden);
         }
     }
     Ok(())
@@ -76,6 +82,22 @@ fn gfs2_device(need: &Need) -> Option<&Path> {
         .get("device")
         .filter(|_| is_gfs2 && !need.is_on_drbd())
         .map(|it| &**it)
+}
+
+/// Objects to a directory with files that a mount of the device would hide.
+fn hidden_files(directory: &Path, device: &Path) -> Option<Remark> {
+    let file_system = fs::metadata(directory).ok()?.dev();
+    let is_mounted = fs::metadata(device).is_ok_and(|it| it.rdev() == file_system);
+    let has_files = fs::read_dir(directory).ok()?.next().is_some();
+    (has_files && !is_mounted).then(|| {
+        failure(
+            format!(
+                "{} is not empty, and the mount would hide its files",
+                directory.display()
+            ),
+            "move the files away, or choose another directory",
+        )
+    })
 }
 
 /// Returns the value of a mount option, which is empty for a flag.
@@ -256,7 +278,7 @@ impl<'m> Mount<'m> {
                 "GFS2 cannot have this cluster's name '{cluster}': it allows {CLUSTER_NAME_BYTES} letters, digits, '-' and '_'"
             ),
             false => format!(
-                "this ERASES the disk; run it on one node, and then repeat your command: mkfs.gfs2 -p lock_dlm -t {cluster}:{name} -j {nodes} {}",
+                "to format the disk, which ERASES it, run this on one node, and then repeat your command: mkfs.gfs2 -p lock_dlm -t {cluster}:{name} -j {nodes} {}",
                 self.typed_device()
             ),
         };
@@ -300,11 +322,14 @@ impl<'m> Mount<'m> {
         }
         for other in all.iter().filter(|it| it.id != self.need.id) {
             match gfs2_device(other).and_then(|it| gfs2::read(it).ok()?) {
-                Some(its) if its.uuid == found.uuid => remarks.push(Remark {
-                    fails: false,
-                    what: format!("{} mounts the file system of {shown} too, or a copy of it", other.id),
-                    next: format!("mount it only once; a copy needs a lock table of its own: tunegfs2 -U \"$(uuidgen)\" -o {own_table} {device}"),
-                }),
+                // The agent's stop unmounts every mount of its device.
+                Some(its) if its.uuid == found.uuid => remarks.push(failure(
+                    format!("{} mounts the file system of {shown} too, or a copy of it", other.id),
+                    format!(
+                        "mount it only once, because a stop would end both mounts; only if {shown} is a copy that no node has mounted: \
+                         tunegfs2 -U \"$(uuidgen)\" -o {own_table} {device}"
+                    ),
+                )),
                 Some(its) if self::table(other, &its) == table => {
                     remarks.push(failure(format!("{shown} has the same lock table as {}, '{table}'", other.id), retune(&own_table)));
                 }
@@ -464,6 +489,15 @@ mod tests {
     }
 
     #[test]
+    fn a_directory_with_files_is_refused() {
+        let (directory, device) = (tempfile::tempdir().unwrap(), Path::new("/dev/null"));
+        assert!(hidden_files(&directory.path().join("missing"), device).is_none());
+        assert!(hidden_files(directory.path(), device).is_none());
+        fs::write(directory.path().join("notes"), "").unwrap();
+        assert!(hidden_files(directory.path(), device).is_some_and(|it| it.fails));
+    }
+
+    #[test]
     fn two_file_systems_are_told_apart() {
         let images = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
         if !images
@@ -474,7 +508,7 @@ mod tests {
         }
         let [one, other] = [0, 1].map(|at| (images[at].path(), ""));
         assert!(said("web", &[one, other]).contains("the same lock table as other-disk"));
-        assert!(said("web", &[one, one]).contains("other-disk mounts the file system"));
+        assert!(said("web", &[one, one]).contains("true other-disk mounts the file system"));
 
         // Two nodes have different disks at one path.
         let seen = inventory("web", &[one]);
