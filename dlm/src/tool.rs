@@ -120,6 +120,8 @@ fn words(all: impl Iterator<Item: ToString>) -> String {
 
 async fn status(config: &Config) -> Result<String> {
     if !supervise::lock_manager::is_ready(config) {
+        // A user who may not read the daemon's files cannot tell whether it runs.
+        Store::of(config).driver()?;
         return Err("dlm_controld does not run on this node".into());
     }
     let state = Crmd::of(config).state().await?;
