@@ -28,6 +28,7 @@ pub mod redis;
 mod route;
 mod scratch;
 pub mod script;
+mod selinux;
 mod sockets;
 mod watcher;
 

@@ -1,7 +1,7 @@
 //! The data directory, and the notes that the agent keeps in it.
 
 use super::{options::Options, settings::Settings};
-use crate::record::Record;
+use crate::{record::Record, selinux};
 use serde::{Deserialize, Serialize};
 use std::{
     fs,
@@ -20,6 +20,10 @@ pub(super) const SOURCE_FILE: &str = "systole-master.info";
 const SOURCE_INDEX: &str = "multi-";
 
 const SET_ASIDE: &str = "set-aside-";
+
+/// The ending of the directory beside the data that receives a new copy.
+pub(super) const NEW_COPY: &str = "new-copy";
+
 /// The folders that a new installation has.
 const SYSTEM_FOLDERS: [&str; 4] = ["mysql", "sys", "performance_schema", "lost+found"];
 
@@ -227,11 +231,18 @@ impl<'s> Directory<'s> {
 
     /// Creates the directory for the server's user, unless it exists.
     pub(super) fn create(self, mode: u32) -> Result<(), String> {
-        let owner = &self.settings.owner;
+        let Settings { owner, datadir, .. } = self.settings;
         self.change("create", || {
             match fs::DirBuilder::new().mode(mode).create(self.path) {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
-                made => made.and_then(|()| lchown(self.path, Some(owner.uid), Some(owner.gid))),
+                Err(error) => Err(error),
+                Ok(()) => {
+                    match self.path == self.settings.beside(NEW_COPY) {
+                        true => selinux::label_like(self.path, datadir),
+                        false => selinux::label_by_policy(self.path),
+                    }
+                    lchown(self.path, Some(owner.uid), Some(owner.gid))
+                }
             }
         })
     }

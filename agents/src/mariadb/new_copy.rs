@@ -3,7 +3,7 @@
 
 use super::{
     account,
-    directory::Directory,
+    directory::{Directory, NEW_COPY},
     options::Options,
     server::{self, Server},
     settings::{BACKUP, Settings, UNPACK, option},
@@ -158,7 +158,7 @@ pub(super) fn work(call: &Call) -> Result<(), Failure> {
         return Ok(());
     }
     let (settings, file) = (Settings::of(call)?, job_file(call));
-    let (mut job, new): (Job, _) = (scratch::read(&file), settings.beside("new-copy"));
+    let (mut job, new): (Job, _) = (scratch::read(&file), settings.beside(NEW_COPY));
     let outcome = replace(&settings, &new, &mut job, &file);
     job.outcome = Some(outcome.and(Directory::at(&settings, &new).discard()));
     Ok(scratch::write(&file, &job)?)

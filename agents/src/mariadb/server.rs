@@ -6,7 +6,10 @@ use super::{
     settings::{Settings, option},
     sql::Session,
 };
-use crate::programs::{self, Mishap, in_seconds};
+use crate::{
+    programs::{self, Mishap, in_seconds},
+    selinux,
+};
 use nix::{
     fcntl::{FcntlArg, fcntl},
     libc,
@@ -225,6 +228,10 @@ fn open_log(settings: &Settings, log: &Path) -> Result<fs::File, String> {
         if file.metadata()?.len() == 0 {
             // Only root can do this, and only root needs to.
             let _ = fchown(&file, Some(owner.uid), Some(owner.gid));
+        }
+        if log == settings.beside("log") {
+            // At every start, because `restorecon` gives this file the label of its directory.
+            selinux::label_like(log, &settings.datadir);
         }
         opened = Some(file);
         Ok(())

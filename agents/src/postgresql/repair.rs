@@ -13,6 +13,7 @@ use super::{
 use crate::{
     call::{Call, Failure},
     programs::{self, in_seconds},
+    selinux,
 };
 use crmd_core::copies::{self, Report};
 use process::remains::Process;
@@ -356,8 +357,14 @@ impl Worker {
         let found = self.server.settings.owner.run(|| {
             let is_empty =
                 |folder: &PathBuf| fs::read_dir(folder).is_ok_and(|mut it| it.next().is_none());
-            let is_made =
-                |folder: &PathBuf| fs::DirBuilder::new().mode(0o700).create(folder).is_ok();
+            let is_made = |folder: &PathBuf| {
+                let made = fs::DirBuilder::new().mode(0o700).create(folder);
+                made.map(|()| match folder == place {
+                    true => selinux::label_by_policy(folder),
+                    false => selinux::label_like(folder, place),
+                })
+                .is_ok()
+            };
             let mut folders = [
                 place.clone(),
                 place.with_file_name(&name),
@@ -398,6 +405,7 @@ impl Worker {
         let owner = &self.server.settings.owner;
         self.change("create", folder, || {
             fs::DirBuilder::new().mode(0o700).create(folder)?;
+            selinux::label_like(folder, &self.server.settings.data);
             lchown(folder, Some(owner.uid), Some(owner.gid))
         })
     }

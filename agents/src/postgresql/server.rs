@@ -14,6 +14,7 @@ use super::{
 use crate::{
     call::{Call, Failure},
     programs::{self, MOMENT, Mishap, Owner, in_seconds, signal},
+    selinux,
 };
 use process::remains::Process;
 use rustix::{
@@ -383,12 +384,20 @@ impl Server {
         self.check_no_doomed_process()?;
         let _ = owner.run(|| fs::remove_file(data.join("postmaster.pid")));
         if fs::create_dir(SOCKETS).is_ok() {
+            selinux::label_by_policy(SOCKETS.as_ref());
             lchown(SOCKETS, Some(owner.uid), Some(owner.gid))
                 .map_err(|error| format!("cannot hand over {SOCKETS}: {error}"))?;
         }
         self.create_statistics_folder();
         let cannot = |error: io::Error| format!("cannot write {}: {error}", log.display());
         let mut output = self.open_log().map_err(cannot)?;
+        if *log == settings::beside(data, "log") {
+            // At every start, because `restorecon` gives this file the label of its directory.
+            let _ = owner.run(|| {
+                selinux::label_like(log, data);
+                Ok(())
+            });
+        }
         let begins_at = output.seek(io::SeekFrom::End(0)).map_err(cannot)?;
         let mut postgres = self.postgres(options);
         postgres.stdout(output.try_clone().map_err(cannot)?);

@@ -3,6 +3,7 @@
 //! `pg_basebackup` writes them in their final place, and links them last. Only a folder that was empty before is ever emptied.
 //! All of this must run as the server's user.
 
+use crate::selinux;
 use serde::{Deserialize, Serialize};
 use std::{
     fs,
@@ -38,11 +39,15 @@ impl Place {
 /// Notes those of these folders that are empty or missing.
 pub(super) fn note(notes: &Path, folders: &[&Path]) -> io::Result<()> {
     let places = folders.iter().filter_map(|folder| {
+        let is_new = !folder.exists();
         // If it cannot be made, the copy fails and says why.
         let _ = fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(folder);
+        if is_new {
+            selinux::label_by_policy(folder);
+        }
         let is_empty = fs::read_dir(folder).ok()?.next().is_none();
         is_empty.then(|| Place::at(folder))?
     });

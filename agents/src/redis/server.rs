@@ -8,7 +8,7 @@ use crate::{
     call::Failure,
     programs::{self, MOMENT, Owner, in_seconds},
     redis::client::Trouble,
-    scratch,
+    scratch, selinux,
 };
 use process::remains::Process;
 use rustix::fs::{Access, MemfdFlags, access, memfd_create};
@@ -129,6 +129,7 @@ pub(super) fn server(settings: &Settings, pid: i32) -> Option<Process> {
 /// Creates the folder for the socket, which a boot removes, and removes what would keep the server from starting.
 fn prepare(settings: &Settings, owner: &Owner) -> io::Result<()> {
     let folder = owner.resolve_others_links(&settings.given_folder);
+    let is_new = !folder.exists();
     let as_owner = owner.run(|| {
         fs::create_dir_all(&folder)?;
         Ok(access(&folder, Access::WRITE_OK)?)
@@ -142,6 +143,9 @@ fn prepare(settings: &Settings, owner: &Owner) -> io::Result<()> {
         as_owner?;
     }
     owner.run(|| {
+        if is_new {
+            selinux::label_by_policy(&folder);
+        }
         let is_empty =
             |file: &&Path| fs::metadata(file).is_ok_and(|it| it.is_file() && it.size() == 0);
         let snapshot = Some(&*settings.snapshot).filter(is_empty);
