@@ -23,14 +23,18 @@ case "$*" in
 esac
 "#;
 
-/// A web server that answers with the name of its node, and with an error while `/run/sick` exists.
+/// A web server that answers with the name of its node, and with an error while `/run/sick` exists. Each connection gets its own
+/// process, because the request never arrives if the address moves just after the handshake.
 const SERVER: &str = r#"#!/usr/bin/perl
 use IO::Socket::INET; use Sys::Hostname;
-$SIG{PIPE} = 'IGNORE';
+$SIG{PIPE} = $SIG{CHLD} = 'IGNORE';
 my $listener = IO::Socket::INET->new(LocalPort => 80, Listen => 64, ReuseAddr => 1) or die $!;
 while (my $client = $listener->accept) {
+  next if fork;
+  close $listener;
   while (<$client>) { last if /^\r?$/ }
   print $client 'HTTP/1.0 ', -e '/run/sick' ? '503 Sick' : '200 OK', "\r\n\r\n", hostname();
+  exit;
 }
 "#;
 
@@ -127,6 +131,10 @@ fn a_reader_gets_from_keepalived_to_a_drill_and_back() {
     let [convert, set_up, switch, drill, back] = steps(PAGE).try_into().unwrap();
     prepare(&lab);
     is_served_by(&lab, "alpha");
+    // A connection without a request must not keep the server from answering its check.
+    let silent =
+        "perl -MIO::Socket::INET -e '$it = IO::Socket::INET->new(q(192.0.2.100:80)); sleep'";
+    lab.on(CLIENT, &format!("setsid -f {silent} >/dev/null 2>&1"));
 
     types(
         &convert,

@@ -6,9 +6,9 @@ case $1 in
 start)
 	runs && exit 0
 	linger start
-	perl -MIO::Socket::INET -MPOSIX -e '$s = IO::Socket::INET->new(LocalPort => 8080, Listen => 16, ReuseAddr => 1) or die $!;
+	perl -MIO::Socket::INET -MIO::Select -MPOSIX -e '$s = IO::Socket::INET->new(LocalPort => 8080, Listen => 16, ReuseAddr => 1) or die $!;
 		if ($pid = fork) { open $f, ">", "/run/slow.pid"; print $f "$pid\n"; exit } setsid; $SIG{PIPE} = "IGNORE";
-		while ($c = $s->accept) { sysread $c, $_, 999; print $c "HTTP/1.0 200 OK\r\n\r\n"; close $c }' </dev/null >/dev/null 2>&1 ;;
+		while ($c = $s->accept) { sysread $c, $_, 999 if IO::Select->new($c)->can_read(1); print $c "HTTP/1.0 200 OK\r\n\r\n"; close $c }' </dev/null >/dev/null 2>&1 ;;
 stop)
 	if runs; then linger stop; kill -9 "$(cat /run/slow.pid)"; fi
 	rm -f /run/slow.pid ;;
