@@ -118,8 +118,8 @@ pub async fn report(runner: &Runner, subject: &Subject, tell: &mut dyn FnMut(&Re
         longest_ms: BTreeMap::new(),
         usual: Vec::new(),
     };
-    trial.description();
-    if trial.is_free().await {
+    let found = trial.call("probe").await;
+    if trial.description(&found) && trial.is_free(&found) {
         let before = trial.snapshot();
         if trial.lifecycle().await {
             trial.environment().await;
@@ -154,9 +154,8 @@ struct Trial<'t> {
 
 impl Trial<'_> {
     /// Whether the test may go on: the resource is not in use and can run here.
-    async fn is_free(&mut self) -> bool {
-        let found = self.call("probe").await;
-        let seen = answer("probe", &found);
+    fn is_free(&mut self, found: &Outcome) -> bool {
+        let seen = answer("probe", found);
         match (found.status, effective_code(found.rc)) {
             (Status::Done, 0 | 8) => self.failed(
                 Mistake::RunningBeforeStart,

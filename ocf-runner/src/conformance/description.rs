@@ -1,7 +1,10 @@
 //! Checks an agent's metadata against the specification ("Resource Agent Meta-data").
 
 use super::{Mistake, Trial};
-use crate::metadata::{ActionInfo, Metadata, Parameter};
+use crate::{
+    Outcome, effective_code,
+    metadata::{ActionInfo, Metadata, Parameter},
+};
 use std::collections::BTreeSet;
 
 /// The actions every agent must have.
@@ -10,17 +13,31 @@ const MANDATORY: [&str; 4] = ["start", "stop", "monitor", "meta-data"];
 const TIMED: [&str; 3] = ["start", "stop", "monitor"];
 
 impl Trial<'_> {
-    pub(super) fn description(&mut self) {
-        let subject = self.subject;
-        if let Some(error) = &subject.unreadable {
-            return self.failed(
+    /// Returns whether the agent runs at all. It does not if `probe` has failed with the same error as `meta-data`.
+    pub(super) fn description(&mut self, probe: &Outcome) -> bool {
+        let check = "it prints its metadata";
+        let has_failed = !probe.reason.is_empty() && ![0, 7, 8].contains(&effective_code(probe.rc));
+        match &self.subject.unreadable {
+            Some(error) if has_failed && error.contains(&probe.reason) => {
+                let harm = "the resource does not start anywhere, and if its stop fails too, the node is fenced";
+                self.failed(Mistake::CannotRun, check, harm, error.clone());
+                self.skipped("all further checks", "the agent does not run");
+                return false;
+            }
+            Some(error) => self.failed(
                 Mistake::NoMetadata,
-                "it prints its metadata",
+                check,
                 "configuration tools (crmsh, pcs) refuse to configure it, and nobody checks its parameters; docs/ocf-runner.md \
                  has a short example",
                 error.clone(),
-            );
+            ),
+            None => self.contents(),
         }
+        true
+    }
+
+    fn contents(&mut self) {
+        let subject = self.subject;
         let m = &subject.metadata;
         self.wrong(
             Mistake::MissingAction,

@@ -5,6 +5,7 @@ use Mistake::*;
 /// Why a check fails. Several checks can find the same mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mistake {
+    CannotRun,
     // The metadata.
     NoMetadata,
     MissingAction,
@@ -51,6 +52,7 @@ pub(super) enum Mistake {
     SecondPromote,
     Demote,
     StopOfPromoted,
+    Validation,
     Notify,
     Reload,
     Migration,
@@ -82,9 +84,13 @@ impl Mistake {
     #[rustfmt::skip] // a table
     pub(super) fn words(self) -> (&'static str, &'static str) {
         match self {
+            CannotRun => (
+                "the agent fails before it does any action",
+                "Correct the error that is shown under 'seen'. A script needs a first line such as #!/bin/sh, or #!/bin/bash if it uses features of bash. `sh -n FILE` finds syntax errors. Answer meta-data before you check programs and parameters.",
+            ),
             NoMetadata => (
                 "meta-data prints no valid metadata",
-                "Make the action meta-data print the agent's description as XML and exit with 0, even if no parameter is set.",
+                "Make the action meta-data print the agent's description as XML and exit with 0, even if no parameter is set. In text, write & as &amp; and < as &lt;.",
             ),
             MissingAction => (
                 "the metadata lacks an action",
@@ -140,7 +146,7 @@ impl Mistake {
             ),
             HangUnnoticed => (
                 "monitor reports success although the server hangs",
-                "Make monitor send a request to the server, with a timeout, and exit with 1 if no answer comes.",
+                "Make monitor send a request to the server, with a timeout, and exit with 1 if no answer comes. Then test again: with the present monitor, this test cannot see whether start returns before the server is ready.",
             ),
             TrustsPidFile => (
                 "the agent takes any process with the id in its pid file for the server",
@@ -152,7 +158,7 @@ impl Mistake {
             ),
             StartFails => (
                 "start fails",
-                "Run `ocf-runner start` with the same agent and parameters, and read the agent's output. Often a parameter is missing or a port is in use.",
+                "Run `ocf-runner start` with the same agent and parameters, and read the agent's output. Often a parameter is missing or a port is in use. If start times out, check that it runs the server in the background, and send the server's output to a file that you can read.",
             ),
             NotRunningAfterStart => (
                 "monitor does not return 0 after a successful start",
@@ -245,6 +251,10 @@ impl Mistake {
             StopOfPromoted => (
                 "stop does not stop a promoted instance",
                 "Make stop end the service in either role, and exit with 0.",
+            ),
+            Validation => (
+                "validate-all fails for parameters with which the resource starts",
+                "Make validate-all exit with 0 if the parameters are valid, or remove the action from the metadata.",
             ),
             Notify => (
                 "notify fails",

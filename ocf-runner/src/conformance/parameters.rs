@@ -17,6 +17,7 @@ const TELL: &str = "with 2, 5 or 6 the cluster knows that retrying is pointless;
 
 impl Trial<'_> {
     pub(super) async fn parameters(&mut self) {
+        self.validation().await;
         let given = self.action("start").parameters;
         for parameter in &self.subject.metadata.parameters {
             let name = &parameter.name;
@@ -37,6 +38,21 @@ impl Trial<'_> {
             {
                 self.without_file(name).await;
             }
+        }
+    }
+
+    /// The resource has started with these parameters, so they are valid.
+    async fn validation(&mut self) {
+        let (name, actions) = ("validate-all", &self.subject.metadata.actions);
+        if actions.iter().any(|it| it.name == name) {
+            let outcome = self.run(&self.action(name)).await;
+            let seen = (!is_success(&outcome)).then(|| answer(name, &outcome));
+            self.doubtful(
+                Mistake::Validation,
+                "validate-all accepts the parameters",
+                "tools that validate a new resource, such as `systole service add`, may refuse a correct configuration",
+                Vec::from_iter(seen),
+            );
         }
     }
 

@@ -74,3 +74,33 @@ fn json_names_the_problem_of_each_failure() {
     assert_eq!(report["problems"].as_array().unwrap().len(), 1, "{out}");
     assert_eq!(report["problems"][0]["checks"], serde_json::json!(failed));
 }
+
+/// Tests a changed copy of the agent Dummy, and returns the exit code and the titles of the problems.
+fn problems_of_dummy(change: impl Fn(&str) -> String) -> (i32, Vec<String>) {
+    let dir = TempDir::new().unwrap();
+    let dummy = std::fs::read_to_string(super::agents().join("systole/Dummy")).unwrap();
+    write_agent(dir.path(), "x/Dummy", &change(&dummy));
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let state = format!("state={}", path("state"));
+    let answer = run(&["test", &path("x/Dummy"), "-p", &state]);
+    let titles = answer.out.lines().filter(|it| it.starts_with("Problem "));
+    (answer.code, titles.map(str::to_owned).collect())
+}
+
+#[test]
+fn a_script_that_cannot_run_is_one_problem() {
+    let title = "Problem 1: the agent fails before it does any action";
+    for (old, new) in [("\n", "\r\n"), ("#!/bin/sh\n", "#!/bin/sh\ndone\n")] {
+        let found = problems_of_dummy(|it| it.replace(old, new));
+        assert_eq!(found, (1, vec![title.to_owned()]), "{new:?}");
+    }
+}
+
+#[test]
+fn a_validation_that_refuses_working_parameters_is_a_warning() {
+    let refusal = "\n[ \"$1\" != validate-all ] || exit 6\n";
+    let (code, titles) = problems_of_dummy(|it| it.replacen('\n', refusal, 1));
+    let title =
+        "Problem 1 (a warning): validate-all fails for parameters with which the resource starts";
+    assert_eq!((code, titles), (0, vec![title.to_owned()]));
+}
