@@ -48,7 +48,20 @@ pub(super) fn all(prefix: &Path) -> Result<Vec<(PathBuf, Content)>, Failure> {
     let links = links().filter(|(path, _)| path != Path::new(script));
     let files = files.chain(links).chain([file(script, text, 0o755)]);
     let files = files.chain(agents()).chain(schemas());
-    Ok(files.chain(embedded(prefix)).chain(pages).collect())
+    let files = files.chain(embedded(prefix)).chain(notices(own));
+    Ok(files.chain(pages).collect())
+}
+
+/// The licences and the changelog, if the executable is in an unpacked tarball or in an installation that has them.
+fn notices(executable: &Path) -> impl Iterator<Item = (PathBuf, Content)> {
+    let real = executable.canonicalize().ok();
+    let top = real.and_then(|it| Some(it.parent()?.parent()?.to_owned()));
+    let names = ["changelog", "copyright", "third-party-licenses"];
+    names.into_iter().filter_map(move |name| {
+        let path = Path::new("share/doc/systole").join(name);
+        let bytes = fs::read(top.as_ref()?.join(&path)).ok()?;
+        Some(file(path, bytes, 0o644))
+    })
 }
 
 /// Returns the links that `systemd-tmpfiles` creates for us, and their targets.

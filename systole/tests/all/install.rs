@@ -153,3 +153,16 @@ fn a_prefix_that_the_unit_cannot_name_is_refused() {
     }
     assert_eq!(count(root.path()), 0);
 }
+
+#[test]
+fn an_installation_from_a_tarball_keeps_its_licences() {
+    let dir = tempfile::tempdir().unwrap();
+    let (unpacked, prefix) = (dir.path().join("tarball"), dir.path().join("opt"));
+    assert_ends(install("--prefix", &unpacked, &[]), 0, "Installed");
+    let notices = "share/doc/systole/third-party-licenses";
+    fs::write(unpacked.join(notices), "MIT").unwrap();
+    let mut command = Command::new(unpacked.join("sbin/systole"));
+    let ended = command.args(["install", "--prefix"]).arg(&prefix).output();
+    assert!(ended.as_ref().unwrap().status.success(), "{ended:?}");
+    assert_eq!(fs::read_to_string(prefix.join(notices)).unwrap(), "MIT");
+}
