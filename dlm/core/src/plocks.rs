@@ -1,7 +1,7 @@
 //! Decides the `fcntl` locks of shared file systems, which the kernel calls plocks and leaves to user space (safety.md, 53).
 //!
-//! These locks stay out of the log. Each node keeps its own locks and open requests in a journal ([`holder`]). The member with the lowest
-//! id grants locks from what the members have told it ([`arbiter`]), and keeps nothing across a restart. After a new epoch or a new
+//! These locks stay out of the log. Each node keeps its own locks and open requests in a journal (`holder`). The member with the lowest
+//! id grants locks from what the members have told it (`arbiter`), and keeps nothing across a restart. After a new epoch or a new
 //! connection, a node tells the arbiter everything again under a new token, and ignores earlier answers.
 
 mod arbiter;
