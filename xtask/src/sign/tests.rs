@@ -2,6 +2,11 @@
 
 use super::*;
 use crate::packages;
+use std::{
+    io::{BufRead as _, BufReader, Write as _},
+    net::{SocketAddr, TcpListener},
+    thread,
+};
 
 /// gpg's agent has its socket in the key's directory, whose path must therefore be short. The agent ends with the directory.
 struct Home(PathBuf);
@@ -42,13 +47,34 @@ fn empty_release(dir: &Path) {
     checksums(dir, &[dir.join("systole.deb"), package, stand_in]).unwrap();
 }
 
+/// Serves the files of a folder over HTTP. With a local file as its source, apt 3 does not say why it refuses a package.
+fn serve(folder: PathBuf) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+            let path = head.first().and_then(|line| line.split(' ').nth(1));
+            let (status, body) = match fs::read(folder.join(format!(".{}", path.unwrap_or("/")))) {
+                Ok(body) => ("200 OK", body),
+                Err(_) => ("404 Not Found", Vec::new()),
+            };
+            let length = body.len();
+            let head = format!("HTTP/1.0 {status}\r\nContent-Length: {length}\r\n\r\n");
+            let _ = stream.write_all(&[head.into_bytes(), body].concat());
+        }
+    });
+    address
+}
+
 /// Runs `apt-get` as a machine whose only source is the repository.
-fn apt(dir: &Path, repository: &Path, words: &[&str]) -> io::Result<String> {
+fn apt(dir: &Path, repository: &Path, server: SocketAddr, words: &[&str]) -> io::Result<String> {
     let (root, from) = (dir.join("apt"), repository.display());
-    let source = format!("deb [signed-by={from}/{PUBLIC_KEY}] copy:{from}/apt ./\n");
+    let source = format!("deb [signed-by={from}/{PUBLIC_KEY}] http://{server}/apt ./\n");
     write(&root.join("etc/apt/sources.list"), &source);
     let settings = format!(
-        "Dir \"{}\";\nAPT::Sandbox::User \"root\";\n",
+        "Dir \"{}\";\nAPT::Sandbox::User \"root\";\nAcquire::http {{ Proxy \"DIRECT\"; Pipeline-Depth \"0\"; }};\n",
         root.display()
     );
     write(&root.join("apt.conf"), &settings);
@@ -110,10 +136,12 @@ fn apt_and_dnf_accept_the_repositories_until_a_file_is_altered() {
     let check = "gpg --verify SHA256SUMS.asc SHA256SUMS && sha256sum --check SHA256SUMS";
     run::output(key.command("sh").args(["-c", check]).current_dir(downloads)).unwrap();
 
-    apt(&dir, &repository, &["update", "--error-on=any"]).unwrap();
-    apt(&dir, &repository, &["download", "systole"]).unwrap();
+    let server = serve(repository.clone());
+    let apt = |words: &[&str]| apt(&dir, &repository, server, words);
+    apt(&["update", "--error-on=any"]).unwrap();
+    apt(&["download", "systole"]).unwrap();
     alter(&repository.join("apt/systole.deb"));
-    let refusal = apt(&dir, &repository, &["download", "systole"]).unwrap_err();
+    let refusal = apt(&["download", "systole"]).unwrap_err();
     assert!(
         refusal.to_string().contains("Hash Sum mismatch"),
         "{refusal}"
