@@ -20,21 +20,7 @@ use transport::{config::Config, members::List};
 
 /// Variants that the last release cannot decode. Each may be proposed or sent only once the cluster's feature level
 /// allows it (`crmd_core::level`), or in a new field, which that release skips.
-const BEHIND_A_LEVEL: &[Variant] = &[
-    ("Change", "Departed"),
-    ("Change", "Joined"),
-    ("Change", "Stopped"),
-    ("Entry", "Lockspace"),
-    ("Entry", "MemberJoined"),
-    ("Entry", "MemberReaddressed"),
-    ("Entry", "UnprovenTakeover"),
-    ("Ground", "quorum-ignored"),
-    ("Ground", "two-node"),
-    ("Ground", "waited"),
-    ("Message", "Heartbeat"),
-    ("Request", "Lockspaces"),
-    ("Response", "Lockspaces"),
-];
+const BEHIND_A_LEVEL: &[Variant] = &[];
 
 /// A type that is stored or sent.
 struct Kind {
