@@ -23,6 +23,11 @@ fn of_last_release(test: &str) -> Option<Cluster> {
     Some(cluster)
 }
 
+fn feature_level(cluster: &Cluster) -> serde_json::Value {
+    let status = cluster.on("gamma", "systole cluster status --json");
+    serde_json::from_str::<serde_json::Value>(&status).unwrap()["feature_level"].take()
+}
+
 /// gamma takes over. The others boot again, beta is upgraded, and both rejoin.
 fn take_over_and_rejoin(cluster: &Cluster) {
     for node in PAIR {
@@ -63,24 +68,21 @@ fn both_versions_rejoin_an_upgraded_survivor_and_the_earlier_one_leaves() {
     let Some(cluster) = of_last_release("a takeover by this version") else {
         return;
     };
+    let held = feature_level(&cluster);
     cluster.on("gamma", UPGRADE);
     take_over_and_rejoin(&cluster);
     cluster.on("alpha", "systole cluster leave");
     shows(&cluster, "gamma", "crm_mon -1", "2 nodes configured");
-    shows(
-        &cluster,
-        "gamma",
-        "systole cluster status",
-        "hold-feature-level holds that level",
-    );
-    let level = format!("feature level {}", proto::FEATURE_LEVEL);
-    assert!(
-        !cluster
-            .on("gamma", "systole cluster status")
-            .contains(&level)
-    );
+    // The hold shows only if this version has a level that the last release lacks.
+    if held != proto::FEATURE_LEVEL {
+        let hold = "hold-feature-level holds that level";
+        shows(&cluster, "gamma", "systole cluster status", hold);
+    }
+    assert_eq!(feature_level(&cluster), held);
     cluster.on("gamma", "crm_attribute --name hold-feature-level --delete");
-    shows(&cluster, "beta", "systole cluster status", &level);
+    eventually("the level is this version's", || {
+        feature_level(&cluster) == proto::FEATURE_LEVEL
+    });
 }
 
 #[test]

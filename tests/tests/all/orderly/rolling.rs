@@ -122,6 +122,36 @@ fn a_cluster_of_the_last_release_is_upgraded_node_by_node() {
     );
 }
 
+#[test]
+#[ignore = "slow: needs a build of the last release"]
+fn a_cluster_goes_back_to_the_last_release_while_the_level_is_held() {
+    let Some(old) = std::env::var_os("SYSTOLE_OLD_BIN").map(PathBuf::from) else {
+        return println!("skipped: going back: SYSTOLE_OLD_BIN does not name the last release");
+    };
+    let Some(new) = executable("going back") else {
+        return;
+    };
+    let site = Site::made_by(&old, &new);
+    let cluster = &site.cluster;
+    cluster.run("crm_attribute --name hold-feature-level --update true");
+    thread::scope(|scope| {
+        let _ending = Ending(&site.load);
+        scope.spawn(|| site.request_until_the_end());
+        scope.spawn(|| site.change_until_the_end());
+        for program in ["new", "crmd"] {
+            for node in NODES {
+                site.install(program, node);
+            }
+        }
+    });
+    for node in NODES {
+        site.check_nothing_is_lost(node);
+        // A node that cannot read its log would hide that by fetching another's.
+        let log = cluster.lab.log(node);
+        assert!(!log.contains("is damaged"), "{log}");
+    }
+}
+
 impl Site {
     fn made_by(old: &Path, new: &Path) -> Self {
         let lab = CommandLab::up(old, &["--guests", "1"]);
@@ -178,16 +208,20 @@ impl Site {
         }
     }
 
-    /// Installs the new program on one node. No service may notice.
     fn upgrade(&self, node: &str) {
+        self.install("new", node);
+    }
+
+    /// Installs a program of the lab's shared folder on one node. No service may notice.
+    fn install(&self, program: &str, node: &str) {
         let before = self.disturbances();
-        self.cluster.on(
-            node,
-            "mount --bind /run/lab/new /run/lab/bin/systole && systole cluster restart && \
-             for d in supervise crmd stonithd; do cmp /proc/$(cat /run/systole/$d.lock)/exe /run/lab/new || exit; done",
+        let switch = format!(
+            "mount --bind /run/lab/{program} /run/lab/bin/systole && systole cluster restart && \
+             for d in supervise crmd stonithd; do cmp /proc/$(cat /run/systole/$d.lock)/exe /run/lab/{program} || exit; done"
         );
+        self.cluster.on(node, &switch);
         self.carry_on();
-        assert_eq!(self.disturbances(), before, "by the upgrade of {node}");
+        assert_eq!(self.disturbances(), before, "by {program} on {node}");
     }
 
     /// The starts and stops of services, the fencings and the lost requests so far.
