@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 240
     # As in ci.yml, which says why.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
       volumes: [/tmp]
     env:
@@ -28,6 +28,9 @@ jobs:
           persist-credentials: false
       # The clone belongs to another user than the container's, so git would not read it.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: rustup component add clippy rustfmt
       - run: echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
       - run: cargo xtask test --full

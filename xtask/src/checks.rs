@@ -103,7 +103,7 @@ pub fn prepare(tier: Tier, checks_form: bool, mut tally: Tally) -> Tally {
         sshd::provide(&mut tally);
     }
     if tier >= Tier::Full {
-        packages::install(&["debootstrap"], &mut tally);
+        packages::install(&["chromium", "debootstrap"], &mut tally);
         packages::install(packages::FOR_SIGNING, &mut tally);
     }
     if checks_form {

@@ -354,31 +354,48 @@ fn requests_are_read_without_rights() {
     });
 }
 
-/// Runs `browser.mjs` on the guest. `BROWSER_MODULES` is a folder in which `npm install playwright-core axe-core` was run.
-fn browse(lab: &Lab, url: &str, victim: &str) -> Ended {
-    let modules = std::env::var("BROWSER_MODULES").expect("BROWSER_MODULES");
-    let script = Path::new(&modules).join("browser.mjs");
-    fs::write(&script, include_str!("browser.mjs")).unwrap();
+/// Puts `browser.mjs` and its modules where the guest finds them. npm refuses a Node.js that is too old.
+fn install_browser_test(lab: &Lab) {
+    lab.lab.share("browser.mjs", include_str!("browser.mjs"));
+    lab.lab.share("package.json", include_str!("package.json"));
+    lab.lab
+        .share("package-lock.json", include_str!("package-lock.json"));
+    let mut npm = Command::new("npm");
+    npm.args(["ci", "--engine-strict", "--include=dev", "--ignore-scripts"])
+        .current_dir(lab.lab.dir().join("shared"));
+    let ended = run(&mut npm, Duration::from_secs(300));
+    assert_eq!(ended.code, Some(0), "{}", ended.text);
+}
+
+/// Runs `browser.mjs` on the guest, and keeps its pictures in cargo's folder for tests.
+fn browse(lab: &Lab, node: &str, url: &str, victim: &str) -> Ended {
     let mut command = Command::new(lab.lab.program());
     command.args(["lab", "exec", "--dir"]).arg(lab.lab.dir());
-    command
-        .args(["guest1", "node"])
-        .arg(script)
-        .args([url, victim, &modules]);
-    run(&mut command, Duration::from_secs(300))
+    command.args(["guest1", node, "/run/lab/browser.mjs"]);
+    command.args([url, victim, "/run/node/pictures"]);
+    let ended = run(&mut command, Duration::from_secs(300));
+    let kept = Path::new(env!("CARGO_TARGET_TMPDIR")).join("pictures");
+    fs::create_dir_all(&kept).unwrap();
+    let pictures = fs::read_dir(lab.home("guest1").join("pictures"));
+    for picture in pictures.into_iter().flatten().flatten() {
+        fs::copy(picture.path(), kept.join(picture.file_name())).unwrap();
+    }
+    ended
 }
 
 #[test]
-#[ignore = "soak: needs Chromium, and two modules from npm"]
+#[ignore = "slow: needs a lab, Chromium and Node.js"]
 fn every_view_in_a_browser() {
-    if std::env::var_os("BROWSER_MODULES").is_none() {
-        return println!(
-            "skipped: a browser: BROWSER_MODULES does not name a folder with playwright-core and axe-core"
-        );
+    let mut programs = Command::new("sh");
+    programs.args(["-c", "command -v node && command -v chromium >/dev/null"]);
+    let node_js = run(&mut programs, Duration::from_secs(10));
+    if node_js.code != Some(0) {
+        return println!("skipped: a browser: Node.js or Chromium is not installed");
     }
     let Some(lab) = lab_with_haclient("a browser") else {
         return;
     };
+    install_browser_test(&lab);
     night::play(&lab);
     lab.on("alpha", "crm_resource --clear -r site");
     let victim = lab.server();
@@ -391,7 +408,7 @@ fn every_view_in_a_browser() {
     );
     let url = serve(&lab, node);
     let ended = std::thread::scope(|scope| {
-        let browser = scope.spawn(|| browse(&lab, &url, &victim));
+        let browser = scope.spawn(|| browse(&lab, node_js.text.trim(), &url, &victim));
         while !browser.is_finished() && !lab.home("guest1").join("watching").exists() {
             std::thread::sleep(Duration::from_millis(50));
         }
