@@ -67,6 +67,11 @@ pub enum Capability {
     Mounts,
     /// Its daemon takes locks from the distributed lock manager.
     UsesLockManager,
+    /// It promotes whichever copy the cluster chooses, and the other copies replace their data with that copy's. After a crash, a copy
+    /// restarts with what it last saved.
+    PromotesBlindly,
+    /// In a promotable clone, its default for this parameter can lose data. So it gets this value, unless another is configured.
+    NeedsParameter(&'static str, &'static str),
 }
 
 /// Stands for every provider, because people copy agents into a folder of their own.
@@ -94,7 +99,8 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     ("systole", "postgresql redis mariadb", &[WaitsWhenSilent, NeedsPromotionScore, ReportsCopies]),
     ("systole", "postgresql redis mariadb", &[FailsOverWhileReplicaStops]),
     ("systole", "redis mariadb", &[NamesItsProcess, HandsOverInDemotion]),
-    ("heartbeat", "redis", &[NeedsPromotionScore]),
+    ("heartbeat", "redis", &[NeedsPromotionScore, PromotesBlindly]),
+    ("heartbeat", "redis", &[NeedsParameter("wait_last_known_master", "true")]),
     (ANY, "redis", &[IsObservedWith("redis-cli info replication"), ScoresAnyCopy]),
     (ANY, "SAPHana*", &[NotesUnder(&crate::notes::OF_HANA)]),
     (ANY, "pgsql", &[IsObservedWith("psql")]),

@@ -371,7 +371,7 @@ options! {
     IS_MANAGED = "is-managed", Boolean, "true": "Whether the cluster may start and stop it";
     MAINTENANCE = "maintenance", Boolean, "false": "Whether the cluster leaves it alone completely";
     MIGRATION_THRESHOLD = "migration-threshold", Limit, "INFINITY": "How many failures ban it from a node";
-    MOVE_AFTER_FAILURES = "move-after-failures", Limit, "0": "After how many failures on a node it prefers the others, without being banned there. A copy of PostgreSQL or Redis stays stopped until another has taken over, if one can. 0: never";
+    MOVE_AFTER_FAILURES = "move-after-failures", Limit, "0": "After how many failures on a node it prefers the others, without being banned there. A copy of PostgreSQL or Redis stays stopped until another has taken over, if one can. 0: never. With Debian's agent for Redis, the default is 1";
     MULTIPLE_ACTIVE = "multiple-active", OneOf(&["block", "stop_only", "stop_start", "stop_unexpected"]), "stop_start": "What happens when it is found active on two nodes: block, stop_only, stop_start or stop_unexpected";
     PRIORITY = "priority", Score, "0": "If not all resources can run, those with the highest priority do";
     REQUIRES = "requires", OneOf(&["nothing", "quorum", "fencing", "unfencing"]), "": "What is required before it starts: nothing, quorum, fencing or unfencing";

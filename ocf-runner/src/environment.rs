@@ -1,7 +1,7 @@
 //! The environment of an OCF agent (OCF resource agent API 1.1, "Parameters", and the variables that Debian's
 //! `ocf-shellfuncs` and `ocf-directories` read).
 
-use crate::{Config, action::Action, reason};
+use crate::{Config, action::Action, implied, reason};
 use std::path::PathBuf;
 
 /// The feature set reported to agents (`OCF_RESKEY_crm_feature_set`): that of Pacemaker 3.0.
@@ -40,6 +40,8 @@ pub(crate) fn of(config: &Config, action: &Action) -> Vec<(String, String)> {
             .iter()
             .filter_map(|(name, value)| Some((parameter_variable(name)?, value.clone()))),
     );
+    let implied = implied::parameters(action, PATH).into_iter();
+    env.extend(implied.filter_map(|(name, value)| Some((parameter_variable(name)?, value))));
     if !action.parameters.contains_key("CRM_meta_interval") {
         env.push((
             "OCF_RESKEY_CRM_meta_interval".to_owned(),

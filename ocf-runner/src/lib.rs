@@ -8,6 +8,7 @@ mod action;
 mod codes;
 pub mod conformance;
 mod environment;
+pub mod implied;
 mod locate;
 mod lsb;
 pub mod metadata;

@@ -610,6 +610,17 @@ impl<'a> Cluster<'a> {
             && first.is_some_and(|it| Agent::new(it.provider.as_deref(), &it.agent).has(capability))
     }
 
+    /// Returns the primitive with such an agent that a resource is or contains.
+    pub(crate) fn part_with(&self, rsc: RscIx, capability: Capability) -> Option<RscIx> {
+        let r = &self.rscs[rsc];
+        if r.kind == Kind::Primitive {
+            let agent = Agent::new(r.provider.as_deref(), &r.agent);
+            return agent.has(capability).then_some(rsc);
+        }
+        let mut children = r.children.iter();
+        children.find_map(|it| self.part_with(*it, capability))
+    }
+
     /// Returns the clone that a resource is an instance of or is contained in.
     pub(crate) fn clone_of(&self, rsc: RscIx) -> Option<RscIx> {
         let top = self.top_parent(rsc, false);

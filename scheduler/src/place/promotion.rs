@@ -12,7 +12,7 @@ use crate::{
     place::{
         assign,
         colocation::{self, Select},
-        instances, pauses, readiness,
+        instances, pauses, readiness, repeated_failures,
     },
     value::{
         names::base_name,
@@ -58,6 +58,11 @@ pub(super) fn is_candidate(c: &Cluster, clone: RscIx, instance: RscIx, node: Nod
     is_wanted
         && c.can_run(node)
         && promotion_score(c, instance, node).is_some_and(|own| total(own) > 0)
+}
+
+/// Whether a node has a positive promotion score for any instance of this primitive.
+pub(super) fn has_score(c: &Cluster, primitive: RscIx, node: NodeIx) -> bool {
+    lookup(c, node, base_name(&c.rscs[primitive].id)).is_some_and(|score| score > 0)
 }
 
 /// Returns the promotion score that an agent set for an instance on a node, if it applies.
@@ -160,6 +165,7 @@ pub(crate) fn set_roles(c: &mut Cluster, clone: RscIx) {
     for child in &children {
         reset_promoted_counts(c, *child);
     }
+    let is_blind = repeated_failures::is_blind(c, clone);
     for instance in children {
         if c.state(instance, true) == Role::Started {
             set_current_unpromoted(c, instance);
@@ -172,7 +178,10 @@ pub(crate) fn set_roles(c: &mut Cluster, clone: RscIx) {
         let next = c.state(instance, false);
         match next {
             Role::Started | Role::Unknown => {
-                let priority = promotion_score(c, instance, node).unwrap_or(-1);
+                // A constraint can outweigh -1, and a blind agent would then have the others copy data that may be old.
+                let is_barred = is_blind && c.state(instance, true) != Role::Promoted;
+                let unscored = if is_barred { -INFINITY } else { -1 };
+                let priority = promotion_score(c, instance, node).unwrap_or(unscored);
                 c.rscs[instance].promotion_priority = priority;
                 reasons::priority(c, instance, priority, Cause::Promotion);
             }

@@ -1,7 +1,8 @@
 //! `move-after-failures`: a resource that keeps failing on a node prefers the other nodes.
 //!
 //! Unlike `migration-threshold`, it bans no node, so a resource that fails everywhere is still restarted. A copy of a database
-//! that has failed stays stopped while another takes over, because a promotion would wait for its start.
+//! that has failed stays stopped while another takes over, because a promotion would wait for its start. An agent that promotes
+//! blindly would even promote the restarted copy, so for such an agent one failure is the default.
 
 use cib::{agents::Capability, options::resource::MOVE_AFTER_FAILURES};
 
@@ -25,8 +26,12 @@ pub(super) fn apply(c: &mut Cluster, top: RscIx) {
         for rsc in c.primitives(top) {
             apply_to(c, top, rsc);
         }
-    } else if c.rscs[top].traits.promotable && c.instances_have(top, Capability::ReportsCopies) {
-        give_way(c, top);
+    } else if c.rscs[top].traits.promotable {
+        if c.instances_have(top, Capability::ReportsCopies) {
+            give_way(c, top, Capability::ReportsCopies);
+        } else if is_blind(c, top) {
+            give_way(c, top, Capability::PromotesBlindly);
+        }
     }
 }
 
@@ -37,24 +42,63 @@ pub(super) fn ban_at_threshold(c: &mut Cluster, rsc: RscIx, node: NodeIx) {
     }
 }
 
-/// Keeps the copies that have failed stopped, as long as there is no primary and another copy can become one.
-fn give_way(c: &mut Cluster, clone: RscIx) {
-    let instances = c.rscs[clone].children.clone();
-    let sound = instances.iter().filter(|it| !c.rscs[**it].has_failed());
-    let sound = sound.flat_map(|it| c.rscs[*it].running_on.iter().map(|node| (*it, *node)));
-    let sound = Vec::from_iter(sound.filter(|(_, node)| c.clean_online(*node)));
-    let has_primary = sound.iter().any(|it| c.rscs[it.0].role == Role::Promoted);
-    let is_heir = |(it, node): &(RscIx, NodeIx)| promotion::is_candidate(c, clone, *it, *node);
-    let Some(&(heir, _)) = sound.iter().find(|it| !has_primary && is_heir(it)) else {
+/// Whether the instances of a clone are promoted by an agent that does not compare them.
+pub(super) fn is_blind(c: &Cluster, clone: RscIx) -> bool {
+    let first = c.rscs[clone].children.first();
+    first.is_some_and(|it| c.part_with(*it, Capability::PromotesBlindly).is_some())
+}
+
+/// A server that runs without a failure.
+struct Sound {
+    instance: RscIx,
+    server: RscIx,
+    node: NodeIx,
+}
+
+/// Keeps the copies that have failed stopped, as long as there is no primary and another copy can become one. `kind` says which
+/// primitive of an instance is its server.
+fn give_way(c: &mut Cluster, clone: RscIx, kind: Capability) {
+    let is_blind = kind == Capability::PromotesBlindly;
+    let (mut sound, mut ignores_failure) = (Vec::new(), false);
+    for &instance in &c.rscs[clone].children {
+        let Some(server) = c.part_with(instance, kind) else {
+            continue;
+        };
+        let r = &c.rscs[server];
+        ignores_failure |= r.ignored_failure;
+        let nodes = r.running_on.iter().copied();
+        let nodes = nodes.filter(|node| !r.has_failed() && c.clean_online(*node));
+        sound.extend(nodes.map(|node| Sound {
+            instance,
+            server,
+            node,
+        }));
+    }
+    // Until the promotion has ended, a blind agent takes the former primary for the one with the newest data.
+    let is_primary = |it: &Sound| {
+        let r = &c.rscs[it.server];
+        r.role == Role::Promoted && !(is_blind && r.pending_node.is_some())
+    };
+    if ignores_failure || sound.iter().any(is_primary) {
+        return;
+    }
+    let is_heir = |it: &&Sound| promotion::is_candidate(c, clone, it.instance, it.node);
+    let Some(heir) = sound.iter().find(is_heir).map(|it| it.server) else {
         return;
     };
-    let limit = MOVE_AFTER_FAILURES.score(&c.rscs[heir].meta);
+    let meta = &c.rscs[heir].meta;
+    let limit = match is_blind && !meta.contains_key(MOVE_AFTER_FAILURES.name) {
+        true => 1,
+        false => MOVE_AFTER_FAILURES.score(meta),
+    };
     for node in c.nodes.indices() {
-        if limit > 0
-            && sound.iter().all(|it| it.1 != node)
-            && !instances.iter().any(|it| c.rscs[*it].ignored_failure)
-            && failures::count(c, heir, node, true).count >= limit
-        {
+        if limit <= 0 || sound.iter().any(|it| it.node == node) {
+            continue;
+        }
+        // A stop deletes the score. So one that is left shows a crash, even if a clean-up or a probe has hidden that.
+        let has_crashed = is_blind && promotion::has_score(c, heir, node);
+        let failures = failures::count(c, heir, node, true).count;
+        if failures.max(has_crashed.into()) >= limit {
             add_node_score(c, clone, Some(node), -INFINITY, GIVES_WAY);
         }
     }

@@ -4,6 +4,7 @@ mod again;
 mod blocked_instances;
 mod bounds;
 mod changing;
+mod crashed_primaries;
 mod detached;
 mod explained;
 mod generated;

@@ -5,7 +5,10 @@
 use cib::{
     Element,
     agents::{Agent, Capability},
-    options::{operation::ON_FAIL, resource::MIGRATION_THRESHOLD},
+    options::{
+        operation::ON_FAIL,
+        resource::{MIGRATION_THRESHOLD, MOVE_AFTER_FAILURES},
+    },
     value,
 };
 use ocf_agents::redis::{AGENT, INNER_AGENT, LAST_PRIMARY};
@@ -19,10 +22,6 @@ pub(crate) const WAIT_FOR_LAST_PRIMARY: &str = "wait_last_known_master";
 pub(crate) struct Server<'d> {
     pub(crate) id: &'d str,
     pub(crate) primitive: &'d Element,
-    /// The clone around it.
-    pub(crate) top: &'d Element,
-    /// Its agent promotes whichever copy the cluster chooses.
-    pub(crate) is_credulous: bool,
     /// A primary that has failed starts again on its node, and is promoted again.
     pub(crate) restarts_in_place: bool,
     pub(crate) waits_for_last_primary: bool,
@@ -51,7 +50,7 @@ pub(crate) fn servers(document: &Element, now_s: i64) -> Vec<Server<'_>> {
         .filter(|e| e.name() == "primitive")
         .filter_map(|primitive| {
             let id = primitive.id()?;
-            let is_credulous = !agents.get(id)?.has(Capability::ReportsCopies);
+            let is_blind = agents.get(id)?.has(Capability::PromotesBlindly);
             let values = reading.values(id, None)?;
             let threshold = values
                 .meta
@@ -61,38 +60,18 @@ pub(crate) fn servers(document: &Element, now_s: i64) -> Vec<Server<'_>> {
             Some(Server {
                 id,
                 primitive,
-                top: resources?
-                    .children()
-                    .find(|top| top.find_id(id).is_some())?,
-                is_credulous,
-                restarts_in_place: is_credulous
+                restarts_in_place: is_blind
+                    && values.meta.contains_key(MOVE_AFTER_FAILURES.name)
+                    && MOVE_AFTER_FAILURES.score(&values.meta) != 1
                     && threshold != Some(1)
                     && !leaves_node_on_failure(primitive),
-                waits_for_last_primary: waits.is_some_and(|value| is_true_for_agents(value)),
+                waits_for_last_primary: waits.is_none_or(|value| is_true_for_agents(value)),
             })
         });
     servers.collect()
 }
 
 impl Server<'_> {
-    /// The node attribute that the agent sets once an instance may be promoted.
-    pub(crate) fn score_attribute(&self) -> String {
-        format!("master-{}", self.id)
-    }
-
-    /// Whether a constraint adds to the promotion score of a node. That gets an instance promoted even if it has no score of its own.
-    pub(crate) fn is_promoted_by(&self, constraint: &Element) -> bool {
-        let has = |name: &str, is_meant: &dyn Fn(&str) -> bool| {
-            let mut parts = std::iter::once(constraint).chain(constraint.descendants());
-            parts.any(|part| part.attr(name).is_some_and(is_meant))
-        };
-        constraint.name() == "rsc_location"
-            && has("rsc", &|id| id == self.id || Some(id) == self.top.id())
-            && has("role", &|role| ["Promoted", "Master"].contains(&role))
-            && has("score", &|score| !score.starts_with('-') && score != "0")
-            && !has("attribute", &|name| name == self.score_attribute())
-    }
-
     /// The cluster property in which the agent keeps the node that it has promoted last.
     pub(crate) fn last_primary_property(&self) -> String {
         format!("{}{LAST_PRIMARY}", self.id)

@@ -268,6 +268,13 @@ fn the_wrapper_that_restarts_mariadb_is_named_with_its_remedy() {
         "binary=/usr/sbin/mariadbd",
     );
     let place = db("", "", [primary(), Node::runs()]);
+    let said = place.expect("crm_verify -V -x cib.xml", 0, "");
+    assert!(!said.contains("can lose its data"), "{said}");
+    place.expect(
+        "crm_resource -r it -p binary -v /usr/bin/mysqld_safe",
+        0,
+        "",
+    );
     let said = place.expect("crm_verify -V -x cib.xml", 0, risk);
     assert!(
         said.contains(&format!("systole service set it {remedy}")),
@@ -287,6 +294,6 @@ fn the_wrapper_that_restarts_mariadb_is_named_with_its_remedy() {
         let line = format!("service add shop --agent ocf:heartbeat:mysql {more} --dry-run --force");
         place.expect(&line, 0, "").contains("mysqld_safe restarts")
     };
-    assert!(add("--promotable"));
-    assert!(!add("binary=/usr/sbin/mysqld --promotable") && !add(""));
+    assert!(add("binary=/usr/bin/mysqld_safe --promotable"));
+    assert!(!add("--promotable") && !add("binary=/usr/bin/mysqld_safe"));
 }

@@ -5,7 +5,7 @@ use crate::redis::{self, Server, WAIT_FOR_LAST_PRIMARY};
 use cib::{
     Element,
     agents::{Agent, Capability},
-    options::resource::MIGRATION_THRESHOLD,
+    options::resource::MOVE_AFTER_FAILURES,
     schema::Problem,
 };
 use scheduler::{base_name, view::View};
@@ -21,18 +21,9 @@ pub fn find(document: &Element) -> Vec<Problem> {
 /// Returns the risks of replicated services.
 pub(crate) fn of_copies(document: &Element) -> Vec<Problem> {
     let servers = redis::servers(document, client::time::now_s());
-    let constraints = document
-        .child("configuration")
-        .and_then(|c| c.child("constraints"));
     let mut found = Vec::new();
     for server in &servers {
         found.extend(restart(server).into_iter().chain(old_copy(server)));
-        let constraints = constraints.into_iter().flat_map(Element::children);
-        found.extend(
-            constraints
-                .filter(|c| server.is_credulous && server.is_promoted_by(c))
-                .map(|c| preference(server, c)),
-        );
     }
     found.extend(retries::find(document, client::time::now_s()));
     found.extend(wrappers::find(document, client::time::now_s()));
@@ -111,7 +102,7 @@ fn restart(server: &Server) -> Option<Problem> {
     );
     let remedy = format!(
         "let a replica take over: systole service set {id} --meta {}=1",
-        MIGRATION_THRESHOLD.name
+        MOVE_AFTER_FAILURES.name
     );
     server
         .restarts_in_place
@@ -129,22 +120,12 @@ fn old_copy(server: &Server) -> Option<Problem> {
     (!server.waits_for_last_primary).then(|| problem(server.primitive, text, remedy))
 }
 
-fn preference(server: &Server, constraint: &Element) -> Problem {
-    let (id, name) = (server.id, constraint.id().unwrap_or_default());
-    let text = format!(
-        "{id} can lose its data: {name} gets the instance on its node promoted even if that has old data, and the others copy it"
-    );
-    let remedy = format!(
-        "delete it, and choose the primary with 'systole service move': cibadmin --delete --xml-text '<rsc_location id=\"{name}\"/>'"
-    );
-    problem(constraint, text, remedy)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const THRESHOLD: &str = "migration-threshold=1";
+    const GIVES_WAY: &str = "move-after-failures=1";
+    const IN_PLACE: &str = "promotable=true move-after-failures=0";
 
     fn set(kind: &str, id: &str, pairs: &str) -> String {
         let pairs = pairs
@@ -172,30 +153,27 @@ mod tests {
     }
 
     #[test]
-    fn replicated_redis_needs_both_settings() {
-        let both = [THRESHOLD, "wait_last_known_master=true"];
-        assert_eq!(remedies("", "promotable=true", ""), both);
-        assert!(remedies("", "", "").is_empty(), "nothing replicates");
+    fn replicated_redis_is_safe_unless_a_setting_says_otherwise() {
+        assert!(remedies("", "promotable=true", "").is_empty());
         // The cluster would understand this word, but the agent does not.
         let unknown = set("instance", "p", "wait_last_known_master=y");
-        assert_eq!(remedies("", "promotable=true", &unknown), both);
+        let both = [GIVES_WAY, "wait_last_known_master=true"];
+        assert_eq!(remedies("", IN_PLACE, &unknown), both);
+        assert!(remedies("", "", &unknown).is_empty(), "nothing replicates");
     }
 
     #[test]
-    fn the_threshold_that_applies_is_the_one_that_counts() {
-        let waits = set("instance", "p", "wait_last_known_master=true");
-        let with_threshold = format!("promotable=true {THRESHOLD}");
-        assert!(remedies("", &with_threshold, &waits).is_empty());
-        assert!(remedies(THRESHOLD, "promotable=true", &waits).is_empty());
-        let overridden = waits.clone() + &set("meta", "m", "migration-threshold=3");
-        assert_eq!(remedies("", &with_threshold, &overridden), [THRESHOLD]);
-        let fenced = waits
-            + "<operations><op id='o' name='monitor' interval='3s' role='Promoted' on-fail='fence'/></operations>";
-        assert!(remedies("", "promotable=true", &fenced).is_empty());
+    fn the_setting_that_applies_is_the_one_that_counts() {
+        let later = "move-after-failures=3";
+        assert_eq!(remedies(later, "promotable=true", ""), [GIVES_WAY]);
+        assert!(remedies(later, "promotable=true", &set("meta", "m", GIVES_WAY)).is_empty());
+        assert!(remedies("migration-threshold=1", IN_PLACE, "").is_empty());
+        let fenced = "<operations><op id='o' name='monitor' interval='3s' role='Promoted' on-fail='fence'/></operations>";
+        assert!(remedies("", IN_PLACE, fenced).is_empty());
     }
 
     #[test]
-    fn the_example_is_safe_unless_a_constraint_overrules_the_agent() {
+    fn only_a_move_of_the_primary_waits_for_a_score() {
         let example = include_str!("../../../../examples/redis/cluster.xml");
         let nodes = "<configuration><nodes><node id='1' uname='alpha'/></nodes>";
         let text = format!(
@@ -206,14 +184,6 @@ mod tests {
         assert_eq!(redis::servers(&document, 0).len(), 1);
         assert_eq!(find(&document), []);
 
-        let with = |constraint: &Element| {
-            let mut document = document.clone();
-            let constraints = document
-                .child_or_insert("configuration")
-                .child_or_insert("constraints");
-            constraints.push(constraint.clone());
-            find(&document).len()
-        };
         let location = |role: &str, score: &str| {
             let text = format!(
                 "<rsc_location id='l' rsc='redis-clone' role='{role}' node='alpha' score='{score}'/>"
@@ -221,13 +191,12 @@ mod tests {
             Element::parse(&text).unwrap()
         };
         let moved = location("Promoted", "INFINITY");
-        assert_eq!(with(&moved), 1);
-        assert_eq!(with(&safe_move(&document, moved)), 0);
+        let safe = safe_move(&document, moved).to_string();
+        assert!(safe.contains(r#"attribute="master-redis""#), "{safe}");
         for harmless in [
             location("Started", "INFINITY"),
             location("Promoted", "-INFINITY"),
         ] {
-            assert_eq!(with(&harmless), 0);
             assert_eq!(safe_move(&document, harmless.clone()), harmless);
         }
     }

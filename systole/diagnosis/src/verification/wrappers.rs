@@ -6,15 +6,11 @@ use cib::{
     agents::{Agent, Capability},
     schema::Problem,
 };
+use ocf_runner::implied::{BINARY, chosen_wrapper};
 use scheduler::{Reading, base_name};
 use std::collections::BTreeMap;
 
-/// The parameter that names the program which the agent starts.
-const BINARY: &str = "binary";
-/// The names of the wrapper. The first is the agents' default.
-const WRAPPERS: [&str; 3] = ["mysqld_safe", "mariadbd-safe", "safe_mysqld"];
-
-/// Returns a risk for each primitive in a promotable clone that runs its server through the wrapper.
+/// Returns a risk for each primitive in a promotable clone whose parameters ask for the wrapper.
 pub(super) fn find(document: &Element, now_s: i64) -> Vec<Problem> {
     let resources = document
         .child("configuration")
@@ -34,8 +30,7 @@ pub(super) fn find(document: &Element, now_s: i64) -> Vec<Problem> {
         let id = primitive.id()?;
         let server = servers.get(id)?;
         let parameters = reading.values(id, None)?.parameters;
-        let program = parameters.get(BINARY).map_or(WRAPPERS[0], String::as_str);
-        let wrapper = program.rsplit('/').next().filter(|it| WRAPPERS.contains(it))?;
+        let wrapper = chosen_wrapper(&parameters)?;
         let text = format!(
             "{id} can lose its data: {wrapper} restarts a crashed server before the cluster notices, without the agent's settings for \
              replication, and a replica that has fallen behind can then be promoted"

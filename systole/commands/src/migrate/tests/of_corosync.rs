@@ -460,7 +460,9 @@ fn the_wrapper_that_restarts_a_replicated_mariadb_is_named() {
         );
         with_content([NO_FENCING, &clone, ""])
     };
-    with("").passes(&["mysqld_safe restarts", "binary=/usr/sbin/mariadbd"]);
+    with("").hides(&["mysqld_safe"]);
+    with(r#"<nvpair id="b" name="binary" value="/usr/bin/mysqld_safe"/>"#)
+        .passes(&["mysqld_safe restarts", "binary=/usr/sbin/mariadbd"]);
     with(r#"<nvpair id="b" name="binary" value="/usr/sbin/mariadbd"/>"#).hides(&["mysqld_safe"]);
 }
 
