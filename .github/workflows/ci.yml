@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 90
     # The tests install Debian's packages, and their labs create namespaces and mounts.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
       # Overlays cannot be written on the container's own file system, which is one.
       volumes: [/tmp]
@@ -37,11 +37,8 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The public interface is compared with that of the last release.
-          fetch-depth: 0
           persist-credentials: false
       - run: go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.7
-      # Each version of cargo-semver-checks reads the output of only a few versions of rustdoc.
-      - run: rustup default 1.95.0
-      - run: cargo install --locked cargo-deny@0.19.0 cargo-semver-checks@0.51.0
+      - run: rustup default 1.100
+      - run: cargo install --locked cargo-deny@0.22.3
       - run: cargo xtask audit

@@ -12,7 +12,7 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v4
         with:
@@ -71,7 +71,7 @@ jobs:
     needs: almalinux
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     environment: signing
     steps:
       - uses: actions/checkout@v4
@@ -82,7 +82,7 @@ jobs:
           name: packages
           path: packages
       - run: apt-get update && apt-get install --yes --no-install-recommends apt-utils createrepo-c gnupg rpm
-      - run: cargo build --locked --package xtask
+      - run: cargo install --locked --debug --path xtask
       - name: Sign the files and lay out the repositories
         env:
           SIGNING_KEY: ${{ secrets.SIGNING_KEY }}
@@ -92,7 +92,7 @@ jobs:
           export GNUPGHOME
           trap 'rm -rf "$GNUPGHOME"' EXIT
           printenv SIGNING_KEY | gpg --batch --import
-          target/debug/xtask sign packages --key "$FINGERPRINT"
+          xtask sign packages --key "$FINGERPRINT"
       - uses: actions/upload-artifact@v4
         with:
           name: downloads

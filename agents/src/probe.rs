@@ -187,6 +187,7 @@ impl Probe {
     pub fn prepare(&self, asker: &str, limit: Duration) -> Result<Trier, String> {
         let builder = || {
             // This fails if a provider is installed already; any provider will do.
+            #[expect(deprecated, reason = "ring builds far faster than aws-lc")]
             let _ = rustls::crypto::ring::default_provider().install_default();
             Client::builder()
                 .user_agent(asker)

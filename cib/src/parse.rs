@@ -217,7 +217,8 @@ impl<'a> Builder<'a> {
         let open = Open {
             name: known,
             line: self.line_of(at),
-            attrs: self.attrs.drain(..).collect(),
+            // This allocates exactly once, and keeps the buffer for the next element.
+            attrs: self.attrs.split_off(0),
             first: self.nodes.len(),
         };
         if empty {

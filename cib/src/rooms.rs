@@ -23,7 +23,7 @@ pub fn by_node(document: &Element) -> BTreeMap<&str, &str> {
             let room = pairs
                 .find(|pair| pair.attr("name") == Some(ATTRIBUTE))?
                 .attr("value")?;
-            Some((node.attr("uname")?, room)).filter(|_| !room.is_empty())
+            (!room.is_empty()).then_some((node.attr("uname")?, room))
         });
     rooms.collect()
 }

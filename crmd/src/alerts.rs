@@ -9,7 +9,7 @@ mod user;
 
 use crate::threads;
 use crmd_core::alerts::Call;
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use process::{Canceller, End, Finished, Group, Program, SpawnError, leftover};
 use queue::Queue;
 pub(crate) use queue::{Count, Limits};
@@ -112,7 +112,7 @@ impl Alerts {
     /// Queues calls of agents and returns at once.
     pub(crate) fn tell(&self, calls: Vec<Call>) {
         self.start_thread();
-        let now = Zoned::now();
+        let now = ZonedDateTime::now();
         let mut state = self.state();
         for mut call in calls {
             timestamp::stamp(&mut call, &now);

@@ -251,7 +251,7 @@ fn note(under_way: &mut Vec<Unfinished>, line: &Line) {
 
 fn read_or_empty(path: &Path) -> io::Result<String> {
     match fs::read(path) {
-        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+        Ok(bytes) => Ok(String::from_utf8_lossy_owned(bytes)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
         Err(error) => Err(error),
     }

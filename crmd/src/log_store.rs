@@ -798,7 +798,7 @@ mod tests {
         };
         let mut store = LogStore::open(Path::new(&path), &Disk::Files).unwrap();
         let next = store.get_log_state().await.unwrap().last_log_id;
-        for index in next.map_or(0, |id| id.index + 1).. {
+        for index in next.map_or(0, |id| id.index + 1)..=u64::MAX {
             append(&mut store, [entry(index)]).await;
             println!("\nacked {index}");
         }

@@ -12,7 +12,7 @@
 use crate::{raft_types::TypeConfig, state_machine::Raft};
 use crmd_core::ids::RaftId;
 use openraft::{RaftMetrics, ServerState, async_runtime::watch::WatchReceiver, errors::Fatal};
-use rand::Rng as _;
+use rand::RngExt as _;
 use std::{
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,

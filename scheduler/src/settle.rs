@@ -4,8 +4,6 @@
 mod flags;
 mod update;
 
-use smallvec::smallvec;
-
 use crate::{
     act::probes,
     ledger::{
@@ -133,7 +131,7 @@ fn apply_one(c: &mut Cluster, o: &Ordering) {
 
 fn order_then(c: &mut Cluster, first: Option<ActIx>, o: &Ordering) {
     let thens = match (o.then.act, o.then.rsc) {
-        (Some(act), _) => smallvec![act],
+        (Some(act), _) => [act].into(),
         (None, Some(rsc)) => find_actions(c, rsc, o.then.task, o.then.interval_ms),
         _ => return,
     };

@@ -33,7 +33,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Returns the executable under test: `SYSTOLE_BIN`, or else the one that cargo has built with the same profile.
+/// Returns the executable under test: `SYSTOLE_BIN`, or else the one that cargo has built for tests.
 ///
 /// Prints the reason and returns `None` if namespaces are not allowed.
 ///
@@ -69,9 +69,8 @@ pub fn executable(test: &str) -> Option<PathBuf> {
 /// # Panics
 /// Panics if there is no such executable.
 pub fn executable_anywhere() -> PathBuf {
-    let beside = || Some(env::current_exe().ok()?.parent()?.with_file_name("systole"));
-    let named = env::var_os("SYSTOLE_BIN").map(PathBuf::from);
-    let path = named.or_else(beside).unwrap_or_default();
+    let built = || xtask::programs::executable("dev");
+    let path = env::var_os("SYSTOLE_BIN").map_or_else(built, PathBuf::from);
     assert!(
         path.is_file(),
         "there is no executable {}: build it, or name it in SYSTOLE_BIN",

@@ -3,7 +3,6 @@
 //! They run other programs, count the results and end with a summary line. Something that did not run must never count as passed:
 //! whatever cannot run here is listed as skipped, with the reason.
 
-pub mod api;
 mod architecture;
 pub mod audit;
 mod boundaries;
@@ -20,7 +19,6 @@ pub mod programs;
 pub mod release;
 mod rpm;
 pub mod run;
-mod rustdoc;
 mod seeds;
 pub mod sign;
 pub mod simulate;

@@ -8,7 +8,7 @@ use std::{
     process::{Command, ExitCode},
 };
 use xtask::{
-    api, audit, checks, deb, dist, programs, release, run, sign, simulate,
+    audit, checks, deb, dist, programs, release, run, sign, simulate,
     tally::Tally,
     testing::{Choice, Tier},
 };
@@ -56,10 +56,8 @@ enum Task {
     },
     /// Create a Debian package.
     Deb(deb::DebArgs),
-    /// Check the licences and security advisories of dependencies, rustdoc, and the public interface against its listing and the last release.
+    /// Check the licences and security advisories of dependencies, and the links in comments.
     Audit,
-    /// Rewrite the listing of the public interface in xtask/api.
-    Api,
     /// Run `test --full` and `audit`, and create Debian packages, RPM packages and tarballs for x86-64 and arm64, with checksums.
     Release(release::ReleaseArgs),
     /// Sign the files of a release, and lay out its repositories for apt and dnf.
@@ -88,7 +86,6 @@ fn main() -> ExitCode {
         Task::Dist { dir, profile } => dist::dist(&dir, &profile),
         Task::Deb(args) => deb::deb(&args),
         Task::Audit => audit::audit(tally).finish(),
-        Task::Api => api::rewrite(tally).finish(),
         Task::Release(args) => release::release(&args, tally).finish(),
         Task::Sign(args) => sign::sign(&args, tally).finish(),
         Task::Suite(words) => suite(&words),

@@ -1,13 +1,14 @@
 //! Runs other programs with a deadline and captures their output.
 
 use crate::interrupt::{self, Group};
+use serde_json::Value;
 use std::{
     fmt,
     io::{self, BufRead, BufReader, Read},
     os::unix::process::ExitStatusExt,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
-    sync::mpsc,
+    sync::{LazyLock, mpsc},
     thread,
     time::{Duration, Instant},
 };
@@ -57,9 +58,25 @@ pub fn root() -> PathBuf {
     here.parent().unwrap_or(here).to_path_buf()
 }
 
-/// Returns cargo's folder for build results.
+/// Returns cargo's folder for build results. Nothing can be built or found without it, so the program ends if cargo does not name it.
 pub fn target() -> PathBuf {
-    std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
+    static TARGET: LazyLock<PathBuf> = LazyLock::new(|| {
+        ask_for_target().unwrap_or_else(|error| {
+            eprintln!("xtask: cannot find cargo's folder for build results: {error}");
+            std::process::exit(1)
+        })
+    });
+    TARGET.clone()
+}
+
+fn ask_for_target() -> io::Result<PathBuf> {
+    let mut metadata = cargo(&["metadata", "--no-deps", "--format-version=1"]);
+    let ended = metadata
+        .current_dir(root())
+        .stderr(Stdio::inherit())
+        .output()?;
+    let mut answer: Value = serde_json::from_slice(&ended.stdout)?;
+    Ok(serde_json::from_value(answer["target_directory"].take())?)
 }
 
 /// Returns a cargo command.

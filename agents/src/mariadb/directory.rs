@@ -261,7 +261,7 @@ impl<'s> Directory<'s> {
     pub(super) fn replace_with(self, new: &Path, options: &Options) -> Result<(), String> {
         let ending = format!(
             "{SET_ASIDE}{}",
-            jiff::Zoned::now().strftime("%Y%m%d-%H%M%S")
+            jiff::ZonedDateTime::now().strftime("%Y%m%d-%H%M%S")
         );
         self.set_outer_log_aside(options, &ending)?;
         self.change("replace", || {

@@ -448,7 +448,9 @@ impl Worker {
 }
 
 fn stamp() -> String {
-    jiff::Zoned::now().strftime("%Y%m%d-%H%M%S").to_string()
+    jiff::ZonedDateTime::now()
+        .strftime("%Y%m%d-%H%M%S")
+        .to_string()
 }
 
 fn cannot(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> String {

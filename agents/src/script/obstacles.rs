@@ -79,7 +79,7 @@ pub fn text_of(file: &Path) -> Option<String> {
     let mut bytes = Vec::new();
     let opened = fs::File::open(Some(file).filter(|it| it.is_file())?).ok()?;
     opened.take(MOST_BYTES).read_to_end(&mut bytes).ok()?;
-    (!bytes.contains(&0)).then(|| String::from_utf8_lossy(&bytes).into_owned())
+    (!bytes.contains(&0)).then(|| String::from_utf8_lossy_owned(bytes))
 }
 
 /// The command itself, and the scripts that it names by their paths, and those that these name.

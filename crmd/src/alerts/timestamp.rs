@@ -1,10 +1,10 @@
 //! Adds the time of an event to a call, in the three formats that agents get.
 
 use crmd_core::alerts::{Call, DEFAULT_FORMAT};
-use jiff::{Zoned, fmt::strtime};
+use jiff::{ZonedDateTime, fmt::strtime};
 
 /// Adds the time to a call's environment.
-pub(super) fn stamp(call: &mut Call, now: &Zoned) {
+pub(super) fn stamp(call: &mut Call, now: &ZonedDateTime) {
     // With an invalid format, using the default is better than losing the event.
     let text = shown(&call.timestamp_format, now)
         .or_else(|| shown(DEFAULT_FORMAT, now))
@@ -21,12 +21,12 @@ pub(super) fn stamp(call: &mut Call, now: &Zoned) {
 }
 
 /// Returns the time in a format of `date`.
-fn shown(format: &str, now: &Zoned) -> Option<String> {
+fn shown(format: &str, now: &ZonedDateTime) -> Option<String> {
     strtime::format(with_fraction(format, now), now).ok()
 }
 
 /// Replaces `%N` (and `%3N`, `%06N`) in the format with the fraction of the second, to that many digits.
-fn with_fraction(format: &str, now: &Zoned) -> String {
+fn with_fraction(format: &str, now: &ZonedDateTime) -> String {
     let nanos = format!("{:09}", now.subsec_nanosecond());
     let mut out = String::new();
     let mut rest = format;
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn forms_of_date_with_parts_of_a_second() {
-        let moment: Zoned = "2026-02-03T04:05:06.000123456+00:00[UTC]".parse().unwrap();
+        let moment: ZonedDateTime = "2026-02-03T04:05:06.000123456+00:00[UTC]".parse().unwrap();
         let cases = [
             ("%H:%M:%S.%06N", "04:05:06.000123"),
             ("%H:%M:%S.%3N", "04:05:06.000"),

@@ -60,10 +60,7 @@ impl Captured {
     /// Returns the last `bytes` as text.
     pub fn last(&self, bytes: usize) -> String {
         let text = self.text();
-        let mut from = text.len().saturating_sub(bytes);
-        while !text.is_char_boundary(from) {
-            from += 1;
-        }
+        let from = text.ceil_char_boundary(text.len().saturating_sub(bytes));
         text.get(from..).unwrap_or_default().to_owned()
     }
 

@@ -52,7 +52,7 @@ pub(crate) struct Segment {
 impl Segment {
     /// Writes the file completely or not at all.
     pub(crate) fn write(directory: &Path, number: u64, lines: &[u8]) -> io::Result<Self> {
-        let packed = lz4_flex::compress(lines);
+        let packed = lz4_flex::block::compress(lines);
         let mut header = Header {
             from_ms: i64::MAX,
             to_ms: i64::MIN,
@@ -123,7 +123,7 @@ impl Segment {
             .map(|header| header.bytes);
         let bytes = bytes.filter(|bytes| bytes / BEST_RATIO <= packed.len());
         lines.resize(bytes.ok_or(io::ErrorKind::InvalidData)?, 0);
-        match lz4_flex::decompress_into(&packed, lines) {
+        match lz4_flex::block::decompress_into(&packed, lines) {
             Ok(bytes) if bytes == lines.len() => Ok(()),
             _ => Err(io::ErrorKind::InvalidData.into()),
         }

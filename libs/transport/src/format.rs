@@ -59,7 +59,7 @@ pub enum FormatError {
 pub fn check(state_dir: &Path) -> Result<u32, FormatError> {
     let path = state_dir.join(FILE);
     let content = match std::fs::read(&path) {
-        Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+        Ok(bytes) => String::from_utf8_lossy_owned(bytes),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(1),
         Err(error) => return Err(FileError::new(&path, "read", error).into()),
     };

@@ -188,7 +188,7 @@ fn damaged(path: &Path, content: &str) -> LifeError {
 
 fn read(path: &Path) -> Result<Option<String>, FileError> {
     match std::fs::read(path) {
-        Ok(content) => Ok(Some(String::from_utf8_lossy(&content).into_owned())),
+        Ok(content) => Ok(Some(String::from_utf8_lossy_owned(content))),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(FileError::new(path, "read", error)),
     }

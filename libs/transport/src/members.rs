@@ -537,7 +537,7 @@ impl Members {
         let joined = named.raft_id.or(configured);
         // A member that was introduced by hand is none if the current list lacks it: this node went on from a restored disk.
         let is_final = now.is_current && now.has_removals();
-        let file = Some(&*self.before).filter(|_| !is_final);
+        let file = (!is_final).then_some(&*self.before);
         for list in [now].into_iter().chain(file) {
             if list.shows(named) {
                 return Ok(());

@@ -265,7 +265,7 @@ fn before_stops(c: &mut Cluster) {
             flags => ar::ORDERED | flags & (ar::IF_FIRST_UNMIGRATABLE | ar::IF_ON_SAME_NODE),
         };
         let thens = match (o.then.act, o.then.rsc) {
-            (Some(act), _) => smallvec::smallvec![act],
+            (Some(act), _) => [act].into(),
             (None, Some(rsc)) => find_actions(c, rsc, o.then.task, o.then.interval_ms),
             _ => continue,
         };

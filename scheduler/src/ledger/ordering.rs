@@ -88,7 +88,7 @@ fn push(c: &mut Cluster, first: End, then: End, flags: Relation) {
 }
 
 /// A short list of actions: a resource rarely has more than one of a kind.
-pub(crate) type Acts = SmallVec<[ActIx; 4]>;
+pub(crate) type Acts = SmallVec<ActIx, 4>;
 
 /// Returns the actions of a resource for an operation.
 pub(crate) fn find_actions(c: &Cluster, rsc: RscIx, task: Task, interval_ms: u32) -> Acts {

@@ -173,7 +173,7 @@ impl ActReason {
 }
 
 /// The edges on one side of an action; most actions have a stop and a start there.
-pub(crate) type Links = SmallVec<[Link; 2]>;
+pub(crate) type Links = SmallVec<Link, 2>;
 
 /// An edge between two actions, seen from one of them.
 #[derive(Clone, Copy, Debug)]

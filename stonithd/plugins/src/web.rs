@@ -202,6 +202,7 @@ impl Web {
     fn client(&self) -> Result<&Client, Fault> {
         let client = self.client.get_or_init(|| {
             // This fails if a provider is installed already; any provider will do.
+            #[expect(deprecated, reason = "ring builds far faster than aws-lc")]
             let _ = rustls::crypto::ring::default_provider().install_default();
             let client = Client::builder()
                 .user_agent(concat!("systole/", env!("CARGO_PKG_VERSION")))

@@ -13,7 +13,7 @@ use diagnosis::{
     history::{self, Story},
     view::plural,
 };
-use jiff::{ToSpan as _, Zoned, civil::Date};
+use jiff::{ToSpan as _, ZonedDateTime, civil::Date};
 use recorder::{
     event::Role,
     ledger::{self, Account, LOOK_BACK_MS, Reason},
@@ -77,7 +77,7 @@ impl Tool for Arguments {
                 "there is no XML form of this report; use --json",
             ));
         }
-        let report = self.report(&Zoned::now())?;
+        let report = self.report(&ZonedDateTime::now())?;
         if self.json {
             output.json(&report)?;
         } else if self.html {
@@ -92,7 +92,7 @@ impl Tool for Arguments {
 }
 
 impl Arguments {
-    fn report(&self, now: &Zoned) -> Result<Availability, Failure> {
+    fn report(&self, now: &ZonedDateTime) -> Result<Availability, Failure> {
         let period = self.period(now)?;
         let mut source = Source::from_environment()?;
         let config = source.live()?.config().clone();
@@ -174,14 +174,14 @@ impl Arguments {
     }
 
     /// In milliseconds since the epoch. It ends now at the latest.
-    fn period(&self, now: &Zoned) -> Result<Range<i64>, Failure> {
+    fn period(&self, now: &ZonedDateTime) -> Result<Range<i64>, Failure> {
         let now_ms = now.timestamp().as_millisecond();
         let Some(month) = &self.month else {
             return Ok(history::moment_ms(&self.since, now)?.min(now_ms)..now_ms);
         };
         let begins_ms = |day: Date| {
             Some(
-                day.to_zoned(now.time_zone().clone())
+                day.to_zoned_datetime(now.time_zone().clone())
                     .ok()?
                     .timestamp()
                     .as_millisecond(),

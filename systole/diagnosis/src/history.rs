@@ -82,7 +82,7 @@ impl Tool for Arguments {
                 "--json and --output-as=xml exclude each other",
             ));
         }
-        let (timeline, caveat) = self.timeline(&jiff::Zoned::now())?;
+        let (timeline, caveat) = self.timeline(&jiff::ZonedDateTime::now())?;
         if self.json {
             output.json(&timeline)?;
         } else if output.is_xml() {
@@ -107,7 +107,7 @@ impl Arguments {
     }
 
     /// Returns the events, and a sentence on the services whose hangs would not be among them.
-    fn timeline(&self, now: &jiff::Zoned) -> Result<(Timeline, Option<String>), Failure> {
+    fn timeline(&self, now: &jiff::ZonedDateTime) -> Result<(Timeline, Option<String>), Failure> {
         let until_ms = self
             .until
             .as_ref()
@@ -182,7 +182,7 @@ impl Arguments {
     }
 
     /// The start of the period, in milliseconds since the epoch.
-    fn since_ms(&self, now: &jiff::Zoned, until_ms: Option<i64>) -> Result<i64, Failure> {
+    fn since_ms(&self, now: &jiff::ZonedDateTime, until_ms: Option<i64>) -> Result<i64, Failure> {
         if let Some(text) = &self.since {
             return moment_ms(text, now);
         }

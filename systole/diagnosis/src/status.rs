@@ -602,7 +602,7 @@ impl Answer {
             links,
             revisions: recorded.revisions,
             failed_starts: recorded.failed_starts,
-            waits: waiting::Waits::ask(&mut source, Some(&live).filter(|_| !is_limited)),
+            waits: waiting::Waits::ask(&mut source, (!is_limited).then_some(&live)),
             in_file,
             ports_in_file: Some(ports),
             rebooting: devices::rebooting(&mut source, &live, now_s),

@@ -57,7 +57,7 @@ impl Tool for Arguments {
     }
 
     fn run(&self, output: &mut Output) -> Result<u8, Failure> {
-        let now = jiff::Zoned::now();
+        let now = jiff::ZonedDateTime::now();
         let since_s = history::moment_s(&self.from, &now)
             .ok_or_else(|| Failure::usage(format!("'{}' is not a valid time", self.from)))?;
         let destination = Destination::choose(self.dest.as_deref(), self.as_directory)?;

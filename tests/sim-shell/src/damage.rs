@@ -7,7 +7,7 @@ use crate::{
     network::MachineId,
     world::Program,
 };
-use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
 use std::{
     collections::BTreeMap,
     fs, io,

@@ -5,8 +5,8 @@
 //! Must never lose or change a byte that was synced, unless it is told to.
 
 use crmd::machine::SimulatedDisk;
-use rand::{Rng, SeedableRng, rngs::StdRng};
-use redb::{Builder, Database, DatabaseError, StorageBackend};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use redb::{BackendError, Builder, Database, DatabaseError, StorageBackend};
 use std::{
     io,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -312,20 +312,20 @@ impl Handle {
 }
 
 impl StorageBackend for Handle {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.platter()?.live.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let platter = self.platter()?;
         let begin = usize::try_from(offset).map_err(io::Error::other)?;
         let bytes = platter.live.get(begin..begin + out.len());
-        let bytes = bytes.ok_or(io::ErrorKind::UnexpectedEof)?;
+        let bytes = bytes.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
         out.copy_from_slice(bytes);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut platter = self.platter()?;
         platter.powered()?;
         platter.room()?;
@@ -335,7 +335,7 @@ impl StorageBackend for Handle {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let mut platter = self.platter()?;
         platter.powered()?;
         if platter.lies {
@@ -347,7 +347,7 @@ impl StorageBackend for Handle {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut platter = self.platter()?;
         platter.powered()?;
         platter.room()?;
@@ -407,9 +407,10 @@ mod tests {
         assert!(!disk.release(), "nothing was set aside");
         disk.set_aside().unwrap();
         disk.set_full(true);
-        let full = |r: io::Result<()>| r.is_err_and(|e| e.kind() == io::ErrorKind::StorageFull);
+        let full =
+            |r| matches!(r, Err(BackendError::Io(e)) if e.kind() == io::ErrorKind::StorageFull);
         assert!(full(disk.handle().write(0, &[1])));
-        assert!(full(disk.set_aside()));
+        assert!(full(disk.set_aside().map_err(BackendError::from)));
         assert!(disk.release());
         for _ in 0..SPARE {
             disk.handle().write(0, &[1]).unwrap();

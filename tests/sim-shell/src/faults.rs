@@ -4,7 +4,7 @@ use crate::{
     harness::{Event, Failure, Harness},
     world::Program,
 };
-use rand::Rng;
+use rand::RngExt;
 use std::time::Duration;
 
 /// Largest jump of a wall clock: three days.

@@ -13,7 +13,7 @@ use crate::{
     world::{Order, Program, World},
 };
 use crmd_core::view::NodeView;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, Ipv4Addr},

@@ -13,7 +13,7 @@ use crmd_core::{
     v2::{Request, Response},
     view::NodeView,
 };
-use rand::Rng;
+use rand::RngExt;
 use sim::configuration::{self, change};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{sleep, timeout};
@@ -166,7 +166,7 @@ pub(crate) async fn ask(world: &World, machine: MachineId, request: Request) -> 
 
 /// Changes the configuration at one member after another until the run ends.
 async fn write(world: World, writer: u64) {
-    for number in 1.. {
+    for number in 1..=u64::MAX {
         let pause_ms = world.draw(20..=400);
         sleep(Duration::from_millis(pause_ms)).await;
         let (formed, quiet, machines) = {

@@ -8,7 +8,7 @@ use crate::{
 };
 use crmd::Client;
 use crmd_core::view::NodeView;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use sim::{
     actual_events::{ActualEvent, Place},
     checkers::{self, Checker},

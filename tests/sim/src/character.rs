@@ -528,7 +528,7 @@ impl Universe {
 
     /// Returns the kind of fence device that the simulated cluster is configured with, or `None` in runs that test takeovers without fencing.
     pub(crate) fn configured_fence_device(&self) -> Option<Device> {
-        Some(self.device).filter(|_| self.twist != Twist::Takeovers)
+        (self.twist != Twist::Takeovers).then_some(self.device)
     }
 
     /// Returns whether the cluster may fence at all.

@@ -330,8 +330,7 @@ impl Opened {
             lower => BY_NAME | u8::from(lower),
         };
         let length = name.len() as u8;
-        let mut random = [0; 16];
-        getrandom::getrandom(&mut random).map_err(io::Error::from)?;
+        let random: [u8; 16] = rand::random();
         let request = [&[0; 3], &theirs[..], &random, &[role, 0, 0, length], name].concat();
         let read = |rest: &[u8]| Some(rest.get(..32 + suite.signature_length())?.to_vec());
         let answer = self.link.step(RAKP_1, &request, ours, read)?;

@@ -5,7 +5,7 @@
 use super::suite::Suite;
 use aes::{
     Aes128,
-    cipher::{BlockDecryptMut, BlockEncryptMut, KeyIvInit},
+    cipher::{BlockModeDecrypt, BlockModeEncrypt, KeyIvInit},
 };
 use ipmi_rs::connection::{Message, Response};
 
@@ -123,8 +123,8 @@ impl Keys {
         text.extend((1..=padding).chain([padding]));
         let vector: [u8; BLOCK] = rand::random();
         let mut cipher = cbc::Encryptor::<Aes128>::new(&self.encryption.into(), &vector.into());
-        for block in text.chunks_exact_mut(BLOCK) {
-            cipher.encrypt_block_mut(block.into());
+        for block in text.as_chunks_mut::<BLOCK>().0 {
+            cipher.encrypt_block(block.into());
         }
         self.sequence += 1;
         let payload = [&vector[..], &text].concat();
@@ -146,8 +146,8 @@ impl Keys {
         let (vector, text) = payload(PROTECTED, packet)?.split_first_chunk::<BLOCK>()?;
         let mut text = text.to_vec();
         let mut cipher = cbc::Decryptor::<Aes128>::new(&self.encryption.into(), vector.into());
-        for block in text.chunks_exact_mut(BLOCK) {
-            cipher.decrypt_block_mut(block.into());
+        for block in text.as_chunks_mut::<BLOCK>().0 {
+            cipher.decrypt_block(block.into());
         }
         let padding = usize::from(text.pop()?);
         text.truncate(text.len().checked_sub(padding)?);

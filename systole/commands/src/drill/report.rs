@@ -138,7 +138,7 @@ impl Report {
                 jiff::Timestamp::from_millisecond(event.at_ms).unwrap_or_default()
             });
         let time = time
-            .to_zoned(jiff::tz::TimeZone::system())
+            .to_zoned_datetime(jiff::tz::TimeZone::system())
             .strftime(STAMP)
             .to_string();
         let file = directory.join(format!("{time}-{}.json", self.name));

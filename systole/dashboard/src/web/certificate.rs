@@ -59,6 +59,7 @@ fn about(path: &Path) -> impl FnOnce(Box<dyn Error>) -> WebError {
 
 fn server(certificate: &Path, key: PrivateKeyDer<'static>) -> Result<ServerConfig, Box<dyn Error>> {
     let chain = CertificateDer::pem_file_iter(certificate)?.collect::<Result<_, _>>()?;
+    #[expect(deprecated, reason = "ring builds far faster than aws-lc")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder =
         ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;

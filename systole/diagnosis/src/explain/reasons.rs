@@ -184,7 +184,7 @@ fn failures<'v>(view: &'v View, name: &str) -> impl Iterator<Item = (&'v Failure
     view.failures.iter().rev().filter_map(move |failure| {
         let resource = view.resources.get(failure.resource)?;
         let is_meant = base_name(&resource.id) == base_name(name);
-        Some((failure, view.nodes.get(failure.node)?)).filter(|_| is_meant)
+        is_meant.then_some((failure, view.nodes.get(failure.node)?))
     })
 }
 

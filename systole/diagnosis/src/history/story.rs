@@ -82,7 +82,7 @@ impl Past {
     /// # Errors
     /// It is no time, or not in the record.
     pub fn at(time: &str) -> Result<Self, Failure> {
-        let now = jiff::Zoned::now();
+        let now = jiff::ZonedDateTime::now();
         let at_ms = times::moment_ms(time, &now)?;
         if at_ms > now.timestamp().as_millisecond() {
             return Err(Failure::usage(format!(

@@ -1,14 +1,14 @@
 //! Times as people type and read them. Both are local, so that what the history shows can be given to `--at`.
 
 use client::Failure;
-use jiff::{Span, Timestamp, Zoned, civil::Time, tz::TimeZone};
+use jiff::{Span, Timestamp, ZonedDateTime, civil::Time, tz::TimeZone};
 
 /// Parses a time such as "03:12", "2026-12-21 01:30:05.250", "20 minutes ago" or "today". A time of day is the last one that
 /// has been. Returns milliseconds since the epoch.
 ///
 /// # Errors
 /// It is none of these.
-pub fn moment_ms(text: &str, now: &Zoned) -> Result<i64, Failure> {
+pub fn moment_ms(text: &str, now: &ZonedDateTime) -> Result<i64, Failure> {
     parse(text.trim(), now).ok_or_else(|| {
         Failure::usage(format!(
             "invalid time '{text}': write '03:12', '2026-12-21 01:30', '20 minutes ago', 'today' or 'yesterday'"
@@ -17,11 +17,11 @@ pub fn moment_ms(text: &str, now: &Zoned) -> Result<i64, Failure> {
 }
 
 /// The same in seconds.
-pub fn moment_s(text: &str, now: &Zoned) -> Option<i64> {
+pub fn moment_s(text: &str, now: &ZonedDateTime) -> Option<i64> {
     parse(text, now).map(|ms| ms.div_euclid(1_000))
 }
 
-fn parse(text: &str, now: &Zoned) -> Option<i64> {
+fn parse(text: &str, now: &ZonedDateTime) -> Option<i64> {
     let zoned = match text {
         "now" => Ok(now.clone()),
         "today" => now.start_of_day(),
@@ -35,7 +35,7 @@ fn parse(text: &str, now: &Zoned) -> Option<i64> {
     Some(zoned.ok()?.timestamp().as_millisecond())
 }
 
-fn relative(text: &str, now: &Zoned) -> Option<i64> {
+fn relative(text: &str, now: &ZonedDateTime) -> Option<i64> {
     let zoned = match text.contains(':') {
         true if text.chars().all(|c| c.is_ascii_digit() || ":.".contains(c)) => {
             let padded = if text.find(':') == Some(1) { "0" } else { "" };
@@ -54,7 +54,7 @@ fn relative(text: &str, now: &Zoned) -> Option<i64> {
 }
 
 /// Takes the durations that no calendar has, such as `1.5d`. A bare number could be meant as a time, and is refused.
-fn ago(text: &str, now: &Zoned) -> Option<i64> {
+fn ago(text: &str, now: &ZonedDateTime) -> Option<i64> {
     let duration =
         Some(text.trim_end_matches(" ago")).filter(|text| text.ends_with(char::is_alphabetic))?;
     now.timestamp()
@@ -62,10 +62,10 @@ fn ago(text: &str, now: &Zoned) -> Option<i64> {
         .checked_sub_unsigned(client::values::duration_ms(duration).ok()?)
 }
 
-fn absolute(text: &str, now: &Zoned) -> Option<i64> {
+fn absolute(text: &str, now: &ZonedDateTime) -> Option<i64> {
     let local = || {
         text.parse::<jiff::civil::DateTime>()?
-            .to_zoned(now.time_zone().clone())
+            .to_zoned_datetime(now.time_zone().clone())
     };
     let exact = text
         .parse::<Timestamp>()
@@ -77,7 +77,7 @@ fn absolute(text: &str, now: &Zoned) -> Option<i64> {
 /// A time in milliseconds since the epoch, in the zone of this machine.
 pub fn shown(at_ms: i64) -> String {
     let time = Timestamp::from_millisecond(at_ms).unwrap_or_default();
-    let time = time.to_zoned(TimeZone::system());
+    let time = time.to_zoned_datetime(TimeZone::system());
     match time.offset().is_zero() {
         true => time.strftime("%F %T%.3fZ").to_string(),
         false => time.strftime("%F %T%.3f%:z").to_string(),
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn how_long_ago() {
-        let now: Zoned = "2026-12-21T01:30:00+01:00[+01:00]".parse().unwrap();
+        let now: ZonedDateTime = "2026-12-21T01:30:00+01:00[+01:00]".parse().unwrap();
         let now_ms = now.timestamp().as_millisecond();
         for (text, back_ms) in [
             ("20 minutes ago", 1_200_000),

@@ -218,7 +218,7 @@ pub fn moment(at_s: i64) -> String {
     let Ok(at) = jiff::Timestamp::from_second(at_s) else {
         return at_s.to_string();
     };
-    let local = at.to_zoned(jiff::tz::TimeZone::system());
+    let local = at.to_zoned_datetime(jiff::tz::TimeZone::system());
     local.strftime("%a %b %e %H:%M:%S %Y").to_string()
 }
 
@@ -227,7 +227,7 @@ pub(super) fn iso_moment(at_s: i64) -> String {
     let Ok(at) = jiff::Timestamp::from_second(at_s) else {
         return at_s.to_string();
     };
-    let local = at.to_zoned(jiff::tz::TimeZone::system());
+    let local = at.to_zoned_datetime(jiff::tz::TimeZone::system());
     let zone = match local.offset().seconds() {
         0 => "Z".to_owned(),
         _ => local.strftime(" %:z").to_string(),

@@ -4,7 +4,7 @@
 use super::{Figures, option};
 use crate::{cluster::Cluster, error::LabError};
 use clap::Args;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{
     collections::BTreeSet,
     sync::atomic::{AtomicBool, Ordering},

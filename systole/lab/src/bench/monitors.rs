@@ -266,7 +266,7 @@ fn cpu_ms(runner: &Runner, action: &Action) -> Result<f64, LabError> {
     let printed = shell(runner, action, &["-c", &script, "sh"]).output();
     let printed = printed.during(|| format!("run {DEBIANS}"))?.stdout;
     // The second line has the times of child processes: 0m0.28s 0m0.12s
-    let printed = String::from_utf8_lossy(&printed).into_owned();
+    let printed = String::from_utf8_lossy_owned(printed);
     let times = printed
         .lines()
         .nth(1)

@@ -100,7 +100,7 @@ pub(super) fn processes(layout: &Layout, nodes: &[String]) -> BTreeMap<PathBuf, 
 
 fn look(process: &Path, layout: &Layout, nodes: &[String]) -> Option<Process> {
     let words = fs::read(process.join("cmdline")).ok()?;
-    let words = String::from_utf8_lossy(&words).into_owned();
+    let words = String::from_utf8_lossy_owned(words);
     let mut words = words.split('\0').map(|w| w.rsplit('/').next().unwrap_or(w));
     let daemon = words
         .by_ref()
@@ -111,7 +111,7 @@ fn look(process: &Path, layout: &Layout, nodes: &[String]) -> Option<Process> {
         return None;
     }
     let environment = fs::read(process.join("environ")).ok()?;
-    let environment = String::from_utf8_lossy(&environment).into_owned();
+    let environment = String::from_utf8_lossy_owned(environment);
     let mut variables = environment.split('\0');
     let node = variables.find_map(|v| v.strip_prefix("SYSTOLE_LAB_NODE="))?;
     let node = nodes.iter().find(|n| *n == node)?.clone();

@@ -9,7 +9,7 @@ use crate::{
     wait::wait_for,
 };
 use clap::Args;
-use rand::{Rng, seq::SliceRandom};
+use rand::{RngExt, seq::SliceRandom};
 use std::{
     sync::{
         Mutex, PoisonError,

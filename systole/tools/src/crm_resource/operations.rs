@@ -181,7 +181,7 @@ impl<'s> Instances<'s> {
 /// Formats a time as `Sun Nov 22 20:22:53 2020`, in UTC.
 fn moment(at_s: i64) -> String {
     let at = jiff::Timestamp::from_second(at_s).unwrap_or_default();
-    let at = at.to_zoned(jiff::tz::TimeZone::UTC);
+    let at = at.to_zoned_datetime(jiff::tz::TimeZone::UTC);
     at.strftime("%a %b %e %H:%M:%S %Y").to_string()
 }
 

@@ -426,7 +426,7 @@ fn event_element(e: &Event) -> Element {
 fn time(at_s: i64) -> String {
     match Timestamp::from_second(at_s) {
         Ok(at) => at
-            .to_zoned(TimeZone::system())
+            .to_zoned_datetime(TimeZone::system())
             .strftime("%F %T %:z")
             .to_string(),
         Err(_) => at_s.to_string(),

@@ -6,7 +6,7 @@ use crate::{
     switches,
     world::{Program, World},
 };
-use rand::Rng;
+use rand::RngExt;
 use sim::actual_events::ActualEvent;
 use std::time::Duration;
 use transport::life;

@@ -240,6 +240,7 @@ pub(crate) async fn tls(
         .await
 }
 
+#[expect(deprecated, reason = "the daemons use ring too")]
 fn trusting() -> rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert> {
     let builder =
         ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));

@@ -130,7 +130,7 @@ impl Wiring {
     /// Blames the devices that should have ended a life which goes on.
     pub(crate) fn blame(&mut self, seen: &Observed<'_>, claim: &Claim) {
         // A device that only accepts commands may yet act.
-        let in_life = Some(claim.life_number).filter(|_| claim.grade != Grade::VerifiedOff);
+        let in_life = (claim.grade != Grade::VerifiedOff).then_some(claim.life_number);
         for device in ids_in(&claim.devices)
             .filter(|id| !matches!(seen.devices.kind_of(id), Kind::Access | Kind::Heuristic))
         {

@@ -122,7 +122,7 @@ impl Session {
         };
         thread::Builder::new().spawn(move || {
             let mut lines = stdout.split(b'\n').map_while(Result::ok);
-            lines.try_for_each(|line| sender.send(String::from_utf8_lossy(&line).into_owned()))
+            lines.try_for_each(|line| sender.send(String::from_utf8_lossy_owned(line)))
         })?;
         session.check_version()?;
         Ok(session)

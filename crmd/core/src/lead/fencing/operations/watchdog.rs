@@ -25,8 +25,10 @@ pub(super) struct Wait {
 impl Operations {
     /// How long after it was last heard a node runs nothing any more, if the cluster may rely on its watchdog.
     fn watchdog_wait_ms(cx: &Context<'_>, node: &NodeName) -> Option<u64> {
-        let option_ms =
-            Some(cx.policy.watchdog_timeout_ms).filter(|_| cx.policy.relies_on_watchdogs)?;
+        let option_ms = cx
+            .policy
+            .relies_on_watchdogs
+            .then_some(cx.policy.watchdog_timeout_ms)?;
         let member = cx.roster.nodes.get(node);
         let promised_ms = member.filter(|m| m.is_active())?.watchdog_ms?;
         Some(match broken::is(Breakage::WatchdogIsNotAwaited) {

@@ -279,7 +279,7 @@ pub(crate) fn boots_until_ms(
     is_lost_elsewhere: bool,
 ) -> u64 {
     let since_ms = match proofs.roster.identity_of(node) {
-        None => Some(proofs.roster.woke_ms).filter(|_| !is_lost_elsewhere),
+        None => (!is_lost_elsewhere).then_some(proofs.roster.woke_ms),
         Some(_) => proofs.reset_after_return_ms(node),
     };
     since_ms.map_or(0, |ms| ms + boot_ms)

@@ -47,7 +47,7 @@ impl Weighing {
         let best = all
             .iter()
             .max_by_key(|(n, worth)| (**worth, Reverse(quorum.roster.raft_id_of(n))));
-        let delays = Some(delays).filter(|_| quorum.log.level() >= Level::FIVE);
+        let delays = (quorum.log.level() >= Level::FIVE).then_some(delays);
         let delayed = match (delays, Vec::from_iter(all.keys()).as_slice()) {
             (Some(delays), [one, other]) if !has_priority_delay => delays.head_start(one, other),
             _ => None,
