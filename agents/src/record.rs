@@ -39,6 +39,10 @@ pub(crate) struct Record {
     pub(crate) is_sealed: bool,
     /// The primary of Redis has said that it keeps nothing on its disk.
     pub(crate) is_volatile: bool,
+    /// The primary of Redis asks its clients for a password.
+    pub(crate) needs_password: bool,
+    /// How far the data of Redis went when a copy was last promoted with the data from its disk.
+    pub(crate) restart: String,
     /// The replicas of MariaDB that may acknowledge a commit. The standbys are among them.
     pub(crate) acknowledgers: Nodes,
     /// MariaDB's position, which a copy must have reached before it is promoted.
@@ -130,6 +134,11 @@ impl fmt::Display for Record {
             (!self.parent.is_empty(), format!(" parent={}", self.parent)),
             (self.is_sealed, " sealed=true".to_owned()),
             (self.is_volatile, " volatile=true".to_owned()),
+            (self.needs_password, " closed=true".to_owned()),
+            (
+                !self.restart.is_empty(),
+                format!(" restart={}", self.restart),
+            ),
             (
                 !acknowledgers.is_empty(),
                 format!(" acknowledgers={acknowledgers}"),
@@ -174,6 +183,8 @@ impl FromStr for Record {
             parent: field(text, "parent").unwrap_or_default(),
             is_sealed: field(text, "sealed").unwrap_or(false),
             is_volatile: field(text, "volatile").unwrap_or(false),
+            needs_password: field(text, "closed").unwrap_or(false),
+            restart: field(text, "restart").unwrap_or_default(),
             acknowledgers: nodes(field(text, "acknowledgers").unwrap_or_default()),
             gtid: field(text, "gtid").unwrap_or_default(),
         })
@@ -203,6 +214,8 @@ pub(crate) mod tests {
             parent: "3c".to_owned(),
             is_sealed: true,
             is_volatile: true,
+            needs_password: true,
+            restart: "9/0/8/3c/70".to_owned(),
             acknowledgers: nodes("b c d"),
             gtid: "0-7-10,1-7-2".to_owned(),
             ..record()

@@ -6,13 +6,17 @@
 //!
 //! All decisions are pure functions in `rules`. The agent must never kill a server that has the only current copy.
 
+mod access;
 mod adoption;
+mod aside;
 pub(crate) mod client;
 mod config;
+mod files;
 mod includes;
 pub(crate) mod info;
 mod instance;
 mod ledger;
+mod log;
 mod neighbours;
 mod persistence;
 mod primary;
@@ -28,8 +32,9 @@ mod ways;
 pub use self::{
     adoption::{ADOPTS, Running},
     config::directives,
+    log::EMPTY_SNAPSHOT_BYTES,
     persistence::Persistence,
-    settings::USUAL_CONFIGS,
+    settings::{CACHE, USUAL_CONFIGS},
 };
 use crate::call::{Call, Failure};
 use instance::Instance;

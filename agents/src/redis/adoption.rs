@@ -4,6 +4,7 @@
 //! says until it ends. No other server is ever taken for the resource's own.
 
 use super::{
+    access,
     client::Client,
     instance::Instance,
     sentinel, server,
@@ -32,8 +33,10 @@ pub struct Running {
     pub other_config: Option<PathBuf>,
     /// What else keeps the agent from running it as it is, in words.
     pub mismatch: Option<String>,
-    /// Why it would lose its data or its primary if it were started anew from its file, in words.
+    /// Why it would lose its data, its primary or its password in a restart or a failover, in words.
     pub drift: Option<String>,
+    /// Whether it admits clients without a password, if it says.
+    pub is_open: Option<bool>,
     /// It takes writes.
     pub is_primary: bool,
     /// It has the data of a primary, and gets its writes.
@@ -67,12 +70,15 @@ impl Running {
         };
         let config = settings::resolved(Path::new(&info.config_file.unwrap_or_default()));
         let pid = info.pid.unwrap_or_default();
+        let is_open = access::is_open(&client);
         Ok(Some(Self {
+            is_open,
             run_id: info.run_id,
             pid,
             other_config: Some(config).filter(|it| *it != settings.config),
             mismatch: mismatch(&settings, pid),
-            drift: drift(&settings, &client, info.is_logging),
+            drift: drift(&settings, &client, info.is_logging)
+                .or_else(|| other_password(&settings, &client, is_open, info.is_linked)),
             is_in_use: info.has_keys || !info.is_primary || !info.links.is_empty(),
             is_primary: info.is_primary,
             is_linked: info.is_linked,
@@ -99,10 +105,7 @@ fn mismatch(settings: &Settings, pid: i32) -> Option<String> {
 
 /// A login may lack `CONFIG`, but `INFO` shows the setting that matters most.
 fn drift(settings: &Settings, client: &Client, is_logging: bool) -> Option<String> {
-    let running = |name: &str| {
-        let answer = client.ask(&["config", "get", name], in_seconds(5));
-        answer.ok().map(|(_, value): (String, String)| value)
-    };
+    let running = |name| client.setting(name).ok();
     let snapshot = running("dir").zip(running("dbfilename"));
     let snapshot =
         snapshot.map(|(folder, file)| settings::resolved(&Path::new(&folder).join(file)));
@@ -112,7 +115,8 @@ fn drift(settings: &Settings, client: &Client, is_logging: bool) -> Option<Strin
             .value(name)
             .is_some_and(|it| !it.is_empty())
     };
-    if is_logging != settings.is_logged() {
+    // Any other server gets a log from the agent.
+    if settings.cache.is_some() && is_logging != settings.is_logged() {
         let value = if is_logging { "yes" } else { "no" };
         Some(format!(
             "it has 'appendonly {value}', and its configuration file does not"
@@ -130,6 +134,23 @@ fn drift(settings: &Settings, client: &Client, is_logging: bool) -> Option<Strin
     } else {
         None
     }
+}
+
+/// Why a server would admit other clients than now after a restart, or others than its primary after a failover.
+fn other_password(
+    settings: &Settings,
+    client: &Client,
+    is_open: Option<bool>,
+    is_linked: bool,
+) -> Option<String> {
+    let why = if is_open == Some(false) && settings.directives.is_open() {
+        "it asks for a password, and its configuration file has no 'requirepass'"
+    } else if is_linked && access::refuses_replicas(client, settings) {
+        "its 'requirepass' or its users lack the password with which it follows its primary"
+    } else {
+        return None;
+    };
+    Some(why.to_owned())
 }
 
 impl Instance<'_> {

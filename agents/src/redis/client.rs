@@ -5,6 +5,7 @@ use super::{
     info::Info,
     settings::{Settings, USUAL_PORT},
 };
+use crate::programs::in_seconds;
 use ::redis::{
     Cmd, Connection, ConnectionAddr, FromRedisValue, IntoConnectionInfo as _, RedisConnectionInfo,
     RedisError, Value,
@@ -113,6 +114,21 @@ impl Client {
         }
     }
 
+    /// A client that tries no other login.
+    pub(super) fn only_as(&self, login: Login) -> Self {
+        Self {
+            logins: vec![login].into(),
+            ..self.clone()
+        }
+    }
+
+    /// Tries this login first from now on.
+    pub(super) fn prefer(&self, login: Login) {
+        let others = self.logins.take().into_iter().filter(|it| *it != login);
+        self.logins
+            .replace(once(login.clone()).chain(others).collect());
+    }
+
     /// The login that has worked last, or else the most likely one.
     pub(super) fn login(&self) -> Option<Login> {
         self.logins.borrow().first().cloned()
@@ -142,6 +158,16 @@ impl Client {
     ) -> Result<T, Trouble> {
         let value = self.wait(&self.begin(&[command]), until)?;
         ::redis::from_redis_value(value).map_err(|error| Trouble::Refused(error.to_string()))
+    }
+
+    /// The value that a setting has on the running server.
+    pub(super) fn setting(&self, name: &str) -> Result<String, Trouble> {
+        let answer = self.ask(&["config", "get", name], in_seconds(2));
+        answer.map(|(_, value): (String, String)| value)
+    }
+
+    pub(super) fn set(&self, name: &str, value: &str) -> Result<(), Trouble> {
+        self.run(&[&["config", "set", name, value]], in_seconds(5))
     }
 
     /// Has the server follow this host and port, or `no one`.
@@ -204,9 +230,7 @@ impl Client {
                     Trouble::Refused("this node can start no thread".to_owned())
                 }
             })??;
-        let others = self.logins.take().into_iter().filter(|it| *it != login);
-        self.logins
-            .replace(once(login.clone()).chain(others).collect());
+        self.prefer(login);
         Ok(value)
     }
 }

@@ -143,15 +143,49 @@ impl Config {
             });
             passwords.map(move |password| login(Some(user), password))
         });
-        let either = |old, new| self.value(new).or(self.value(old));
-        let replicator = either("masteruser", "primaryuser").filter(|it| !it.is_empty());
         let mut all = Vec::from_iter(self.value("requirepass").map(|it| login(None, it)));
         all.push(Login::default());
         all.extend(of_users);
-        all.extend(either("masterauth", "primaryauth").map(|it| login(replicator, it)));
+        all.extend(self.replication_login());
         all.retain(|it| it.password.as_deref() != Some(""));
         all
     }
+
+    /// The login with which the server follows a primary.
+    pub(super) fn replication_login(&self) -> Option<Login> {
+        let either = |old, new| {
+            let value = self.value(new).or(self.value(old));
+            value.filter(|it| !it.is_empty()).map(str::to_owned)
+        };
+        Some(Login {
+            user: either("masteruser", "primaryuser"),
+            password: Some(either("masterauth", "primaryauth")?),
+        })
+    }
+
+    /// Whether a client needs no login to use the server.
+    pub(super) fn is_open(&self) -> bool {
+        let users = self.all("user").filter_map(<[String]>::split_first);
+        match users.filter(|(name, _)| *name == "default").last() {
+            Some((_, rules)) => admits_everybody(rules.iter().map(String::as_str)),
+            None => self.value("requirepass").is_none_or(str::is_empty),
+        }
+    }
+}
+
+/// Whether the user `default` with these rules lets a client that has not logged in run the commands.
+pub(super) fn admits_everybody<'r>(rules: impl Iterator<Item = &'r str>) -> bool {
+    let (mut is_on, mut is_free, mut may_run) = (false, false, false);
+    for rule in rules {
+        match rule {
+            "on" | "off" => is_on = rule == "on",
+            "nopass" | "resetpass" => is_free = rule == "nopass",
+            "+@all" | "allcommands" => may_run = true,
+            "-@all" | "nocommands" => may_run = false,
+            _ => is_free &= !rule.starts_with(['>', '#']),
+        }
+    }
+    is_on && is_free && may_run
 }
 
 /// Splits a line into words. Returns `None` for a comment, and for a line whose quotes do not end.
@@ -266,6 +300,22 @@ mod tests {
         assert_eq!(logins(&files), [":", "app:a"]);
         let rewritten = "user app on #8f1c ~* +@all\nmasteruser \"app\"\nmasterauth \"a\"";
         assert_eq!(logins(&[("/main", rewritten)]), [":", "app:a"]);
+    }
+
+    #[test]
+    fn a_server_is_open_unless_its_default_user_is_restricted() {
+        for (text, is_open) in [
+            ("masterauth word", true),
+            ("requirepass ''", true),
+            ("user default on nopass ~* +@all -psync", true),
+            ("user app on >word +@all", true),
+            ("requirepass word", false),
+            ("user default off nopass +@all", false),
+            ("user default on nopass #8f1c +@all", false),
+            ("user default on nopass -@all +ping", false),
+        ] {
+            assert_eq!(config(&[("/main", text)]).is_open(), is_open, "{text}");
+        }
     }
 
     #[test]

@@ -26,6 +26,10 @@ pub(crate) struct Info {
     pub(crate) is_blank: bool,
     /// It appends every write to a file, and the last attempt has succeeded.
     pub(crate) is_logging: bool,
+    /// It writes a new log, or is about to.
+    pub(crate) is_rewriting: bool,
+    /// Its last attempt at that has failed.
+    pub(crate) has_failed_rewrite: bool,
     pub(crate) position: Position,
     /// Tells this process from any other.
     pub(crate) run_id: String,
@@ -107,6 +111,9 @@ impl Info {
             is_blank: has_no_offset && !has_keys,
             is_logging: field("aof_enabled") == Some("1")
                 && field("aof_last_write_status") == Some("ok"),
+            is_rewriting: field("aof_rewrite_in_progress") == Some("1")
+                || field("aof_rewrite_scheduled") == Some("1"),
+            has_failed_rewrite: field("aof_last_bgrewrite_status") == Some("err"),
             position: Position {
                 history: field("master_replid").unwrap_or_default().to_owned(),
                 parent: field("master_replid2").map(str::to_owned).zip(end),

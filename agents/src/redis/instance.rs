@@ -4,11 +4,12 @@ use super::{
     client::{Client, LOGIN_REMEDY, NO_LOGIN, Trouble},
     info::Info,
     ledger::Note,
+    log::MISSED_LOG,
     neighbours,
     replica::Occasion,
     rules::Hints,
     sentinel,
-    settings::Settings,
+    settings::{CACHE, Settings},
     state::State,
     ways::Way,
 };
@@ -72,6 +73,11 @@ impl<'c> Instance<'c> {
 
     pub(super) fn validate(&self, is_thorough: bool) -> Result<(), Failure> {
         self.call.time(hang::TIMEOUT)?;
+        let cache = self.call.parameter(CACHE);
+        if let Some(value) = cache.filter(|it| cib::value::boolean(it).is_none()) {
+            let text = format!("{CACHE}: expected true or false, not '{value}'");
+            return Err(Failure::new(OcfCode::ErrConfigured, text));
+        }
         let Settings {
             program,
             config,
@@ -101,10 +107,18 @@ impl<'c> Instance<'c> {
     pub(super) fn start(&mut self) -> Result<(), Failure> {
         if self.process().is_none() {
             self.validate(false)?;
+            self.close_log();
             *self.state = State::default();
             self.client = Client::of(&self.settings, None);
-            self.look_at_files();
+            self.choose_files()?;
             self.launch()?;
+        }
+        // The clients of a single server come next. A copy has until its promotion.
+        if !self.is_replicated()
+            && let Some(server) = self.process()
+            && let Ok(info) = self.look(server)
+        {
+            self.await_log(server, info)?;
         }
         let tended = self.tend(Occasion::Start);
         tended.unwrap_or_else(|text| eprintln!("{text}"));
@@ -113,13 +127,17 @@ impl<'c> Instance<'c> {
 
     pub(super) fn stop(&mut self) -> Result<(), Failure> {
         if let Some(server) = self.process() {
-            let is_noted = self.is_replicated() && self.state.silence.is_none();
-            let last = is_noted
+            let answers = self.state.silence.is_none();
+            let last = answers
                 .then(|| self.client.info(in_seconds(1)).ok())
                 .flatten();
-            let note = last.filter(|it| it.is_logging).and_then(|info| {
+            last.iter().for_each(|it| self.prepare_last_snapshot(it));
+            let last = last
+                .filter(|it| self.is_replicated() && !it.is_loading && !self.has_missed_log(it));
+            let note = last.and_then(|info| {
                 Some(Note {
-                    end: Some(self.position(&info)?),
+                    end: self.position(&info).filter(|_| info.is_logging),
+                    written_ms: (!self.is_live(&info)).then_some(self.state.written_ms),
                     ..self.note()?
                 })
             });
@@ -127,6 +145,7 @@ impl<'c> Instance<'c> {
                 self.keep(&note);
             }
         }
+        self.close_log();
         *self.state = State::default();
         self.withdraw();
         Ok(())
@@ -137,6 +156,7 @@ impl<'c> Instance<'c> {
             return Ok(self.not_running());
         };
         let (is_primary, tended) = match self.look(server) {
+            Ok(info) if self.has_missed_log(&info) => return Err(MISSED_LOG.to_owned().into()),
             Ok(info) => {
                 self.update_sentinel_connected_flag(&info);
                 (info.is_primary, self.tend_with(info, Occasion::Monitor))
@@ -167,6 +187,7 @@ impl<'c> Instance<'c> {
         let has_just_ended = self.state.process.take().is_some();
         if has_just_ended {
             call::give_reason("Redis has ended");
+            self.close_log();
         }
         // The recovery withdraws the score. If that came before the failure, the cluster would plan a move, and cancel this monitor.
         let is_recovered = has_just_ended && self.call.is_recurring() && self.call.is_managed();
@@ -223,11 +244,29 @@ impl<'c> Instance<'c> {
     }
 
     fn tend_with(&mut self, info: Info, occasion: Occasion) -> Result<(), String> {
+        if self.has_missed_log(&info) {
+            return Err(MISSED_LOG.to_owned());
+        }
+        // No failover waits for these.
+        if matches!(occasion, Occasion::Monitor | Occasion::Start) {
+            if self.may_act(occasion) {
+                self.tend_log(&info);
+            }
+            if self.is_replicated() && !info.is_loading {
+                self.look_at_access(info.is_linked);
+            }
+        }
         match (self.is_replicated(), info.is_primary) {
             (false, _) => Ok(()),
             (true, true) => self.lead(info, occasion),
             (true, false) => self.follow(info, occasion),
         }
+    }
+
+    /// A probe changes nothing, and neither does the monitor of a resource that is not managed.
+    pub(super) fn may_act(&self, occasion: Occasion) -> bool {
+        let is_probe = occasion == Occasion::Monitor && !self.call.is_recurring();
+        !is_probe && self.call.is_managed()
     }
 
     /// The role of a server that does not tell. A probe is not told it either.
@@ -358,12 +397,25 @@ impl<'c> Instance<'c> {
         if self.state.has_sentinel {
             sentinel::add_to(&mut report, &self.cluster()?.service());
         }
-        let cluster = self.cluster()?;
-        let me = cluster.me.clone();
-        report.for_agents = serde_json::to_value(hints).unwrap_or_default();
-        if cluster.is_remote(&me) {
-            report.note = Some(cluster.never_promoted_here());
+        let (service, me) = (self.cluster()?.service(), self.me()?);
+        if report.state.is_current() && report.problem.is_none() {
+            report.problem = self.lack_of_log(&service, &me);
         }
+        let is_primary = report.state == copies::State::Primary;
+        let on_cache = self.note_on_cache(&service).filter(|_| is_primary);
+        let on_old_data = self.note_on_old_data(&service, &me);
+        let cluster = self.cluster()?;
+        let on_node = cluster
+            .is_remote(&me)
+            .then(|| cluster.never_promoted_here());
+        let notes = [on_node, on_cache, on_old_data].into_iter().flatten();
+        report.note = notes.reduce(|one, other| {
+            Advice::new(
+                format!("{}. {}", one.what, other.what),
+                format!("{}; {}", one.next, other.next),
+            )
+        });
+        report.for_agents = serde_json::to_value(hints).unwrap_or_default();
         cluster.set_score(&me, Some(score))?;
         cluster.report(Some(&report))
     }

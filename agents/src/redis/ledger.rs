@@ -5,24 +5,65 @@ use crate::record::{PROPERTY, Record};
 use client::time;
 use scheduler::view::{Role, View};
 use serde::{Deserialize, Serialize};
-use std::{
-    fs,
-    io::{self, Write as _},
-    path::PathBuf,
-    time::UNIX_EPOCH,
-};
+use std::{fs, io::Write as _, path::PathBuf};
 
 /// The set in which Debian's agent looks for the last primary. So does ours on a node that has release 0.4.0.
 const SET_OF_LAST_PRIMARY: &str = "redis_replication";
 
 /// A file beside the data. It goes when the data goes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(from = "StoredNote", into = "StoredNote")]
 pub(super) struct Note {
     /// The last record that this copy was in.
     pub(super) record: String,
     /// Where its server was when it was stopped in order. The log does not say that.
     pub(super) end: Option<Position>,
+    /// When the data was last written, if a server has only loaded it and saved it again since.
+    pub(super) written_ms: Option<u64>,
+    /// The data is in a log that the configuration file does not ask for.
+    pub(super) is_in_log: bool,
+    /// The data has been set aside.
+    pub(super) is_set_aside: bool,
+}
+
+/// Release 0.7.0 would load the snapshot in place of such a log. It finds no record then, and so knows that the copy lacks data. And
+/// once it has written a note of its own, nothing vouches for the log any more.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct StoredNote {
+    record: String,
+    record_of_log: Option<String>,
+    end: Option<Position>,
+    written_ms: Option<u64>,
+    is_set_aside: bool,
+}
+
+impl From<StoredNote> for Note {
+    fn from(stored: StoredNote) -> Self {
+        Self {
+            is_in_log: stored.record_of_log.is_some(),
+            record: stored.record_of_log.unwrap_or(stored.record),
+            end: stored.end,
+            written_ms: stored.written_ms,
+            is_set_aside: stored.is_set_aside,
+        }
+    }
+}
+
+impl From<Note> for StoredNote {
+    fn from(note: Note) -> Self {
+        let (record, record_of_log) = match note.is_in_log {
+            true => (String::new(), Some(note.record)),
+            false => (note.record, None),
+        };
+        Self {
+            record,
+            record_of_log,
+            end: note.end,
+            written_ms: note.written_ms,
+            is_set_aside: note.is_set_aside,
+        }
+    }
 }
 
 impl Instance<'_> {
@@ -58,6 +99,13 @@ impl Instance<'_> {
             self.write(&due)?;
         }
         Ok(due)
+    }
+
+    /// Whether the service has kept a record. Otherwise, anybody may have run the server since the note was written.
+    pub(super) fn has_record(&mut self) -> bool {
+        let [own, _] = self.properties();
+        let cluster = self.is_replicated().then(|| self.cluster());
+        cluster.is_some_and(|it| !it.is_ok_and(|it| it.property(&own).is_none()))
     }
 
     /// The remote node that serves as the primary. An earlier release may have promoted it, without any record of that.
@@ -118,7 +166,8 @@ impl Instance<'_> {
     pub(super) fn remember(&self, record: &Record) {
         self.keep(&Note {
             record: record.to_string(),
-            end: None,
+            is_in_log: self.note().is_some_and(|it| it.is_in_log),
+            ..Note::default()
         });
     }
 
@@ -142,32 +191,30 @@ impl Instance<'_> {
         written.unwrap_or_else(|error| eprintln!("cannot write {}: {error}", file.display()));
     }
 
-    /// Before a start, looks what the server can load, and when that was written. A note whose log is gone is removed.
-    pub(super) fn look_at_files(&mut self) {
-        let Ok(owner) = &self.settings.owner else {
-            return;
-        };
-        let (settings, note) = (&self.settings, self.note_file());
-        let found = owner.run(|| -> io::Result<_> {
-            let lacks_log =
-                settings.is_logged() && !settings.signs_of_log().iter().any(|it| it.is_file());
-            if lacks_log {
-                // There may be none.
-                let _ = fs::remove_file(note);
-            }
-            let has_snapshot = fs::metadata(&settings.snapshot).is_ok_and(|it| it.len() > 0);
-            let files = settings.loaded_files();
-            let inside = files.iter().flat_map(fs::read_dir).flatten().flatten();
-            let all = inside
-                .map(|entry| entry.path())
-                .chain(files.iter().cloned());
-            let all = all.flat_map(fs::metadata).filter(fs::Metadata::is_file);
-            let last = all.flat_map(|about| about.modified()).max();
-            let written = last.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-            Ok((lacks_log && has_snapshot, written.unwrap_or_default()))
-        });
-        let (is_from_snapshot, written) = found.unwrap_or_default();
-        self.state.is_from_snapshot = is_from_snapshot;
-        self.state.written_ms = u64::try_from(written.as_millis()).unwrap_or(0);
+    /// Removes the note of a copy that has lost its data.
+    pub(super) fn forget(&self) {
+        let file = self.note_file();
+        // There may be none.
+        let _ = self.with_files(|_| fs::remove_file(file));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_whose_data_is_in_the_log_shows_no_record_to_an_agent_that_would_load_the_snapshot() {
+        let earlier: Note = serde_json::from_str(r#"{"record":"r","end":null}"#).unwrap();
+        assert_eq!((&*earlier.record, earlier.is_in_log), ("r", false));
+        for (is_in_log, shown) in [(false, "r"), (true, "")] {
+            let note = Note {
+                is_in_log,
+                ..earlier.clone()
+            };
+            let stored = serde_json::to_value(&note).unwrap();
+            assert_eq!(stored["record"], shown);
+            assert_eq!(serde_json::from_value::<Note>(stored).unwrap(), note);
+        }
     }
 }

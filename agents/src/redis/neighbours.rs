@@ -12,7 +12,10 @@ use crate::{
 use client::time;
 use ocf_runner::OcfCode;
 use scheduler::Reading;
-use std::path::Path;
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 /// An instance of another Redis resource.
 struct Neighbour {
@@ -57,6 +60,26 @@ pub(super) fn occupant(call: &Call, own: &Settings, info: Info) -> Option<String
             .find(|it| it.settings.config == config)?
             .id,
     )
+}
+
+/// Returns the other resource that would write the same log on this node.
+pub(super) fn sharing_log(call: &Call, own: &Settings) -> Option<String> {
+    let mut others = all(call).into_iter();
+    Some(others.find(|it| own.shares_log_with(&it.settings))?.id)
+}
+
+/// Returns a process that has one of these files open, and is not `own`.
+pub(super) fn process_with(files: &[PathBuf], own: Option<i32>) -> Option<i32> {
+    files.first()?;
+    let entries = fs::read_dir("/proc").ok()?.flatten();
+    let mut all = entries.filter_map(|it| it.file_name().to_str()?.parse().ok());
+    all.find(|pid| {
+        let open = fs::read_dir(format!("/proc/{pid}/fd"))
+            .into_iter()
+            .flatten();
+        let mut targets = open.flatten().flat_map(|it| fs::read_link(it.path()));
+        own != Some(*pid) && targets.any(|it| files.contains(&it))
+    })
 }
 
 /// A cluster that cannot be asked has no other resources.

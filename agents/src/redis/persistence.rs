@@ -15,10 +15,12 @@ pub struct Persistence {
     pub lacks_folder: bool,
     /// The files and folders that may hold data, whether or not the present settings have the server load them.
     pub files: Vec<PathBuf>,
-    /// It appends every write to a file.
+    /// Under the agent, it appends every write to a file.
     pub is_logged: bool,
-    /// It also flushes that file before it acknowledges a write.
-    pub is_flushed: bool,
+    /// It also does that when it is started from its configuration file alone.
+    pub is_logged_by_file: bool,
+    /// That file admits clients without a password.
+    pub is_open: bool,
 }
 
 impl Persistence {
@@ -31,13 +33,10 @@ impl Persistence {
         if let Some(gap) = settings.directives.gap() {
             return Err(gap.to_owned());
         }
-        let (is_logged, policy) = (
-            settings.is_logged(),
-            settings.directives.value("appendfsync"),
-        );
         Ok(Self {
-            is_logged,
-            is_flushed: is_logged && policy.is_some_and(|it| it.eq_ignore_ascii_case("always")),
+            is_logged: settings.is_logged(),
+            is_logged_by_file: settings.asks_for_log(),
+            is_open: settings.directives.is_open(),
             lacks_folder: settings.data != settings.folder && !settings.data.is_dir(),
             config: settings.config,
             folder: settings.data,
@@ -67,8 +66,9 @@ mod tests {
 
     #[test]
     fn the_last_directive_counts_wherever_it_is() {
-        let safety = |main, included| read(main, included).map(|it| (it.is_logged, it.is_flushed));
-        let safe = "\u{feff}  APPENDONLY \"Yes\"\r\nappendfsync\talways \r\n";
+        let safety =
+            |main, included| read(main, included).map(|it| (it.is_logged, it.is_logged_by_file));
+        let safe = "\u{feff}  APPENDONLY \"Yes\"\r\nsave\t\"\" \r\n";
         assert_eq!(
             safety("appendonly no\ninclude *.conf", safe),
             Ok((true, true))
@@ -77,10 +77,7 @@ mod tests {
             safety("include more.conf\nappendonly no", safe),
             Ok((false, false))
         );
-        assert_eq!(
-            safety("appendonly yes\n# appendfsync always", ""),
-            Ok((true, false))
-        );
+        assert_eq!(safety("# appendonly yes", ""), Ok((true, false)));
     }
 
     #[test]

@@ -7,6 +7,7 @@ use super::{
     replica::Occasion,
     rules::{
         Hints,
+        divergence::Restart,
         standing::{self, Replica, Replicas},
     },
     server::NOWHERE,
@@ -50,12 +51,16 @@ impl Instance<'_> {
         if info.is_primary {
             return Ok(self.lead(info, Occasion::Monitor)?);
         }
+        let last = self.record()?;
+        self.close_like_last_primary(&last)?;
         let mut record = self.claim(&info)?;
-        (self.state.served, self.state.has_yielded) = (Some(info.run_id), false);
+        (self.state.served, self.state.has_yielded) = (Some(info.run_id.clone()), false);
         (self.state.led, self.state.promoted_ms) = (Some(record.to_string()), Some(now_ms()));
         self.state.save()?;
         self.remember(&record);
+        self.await_log(server, info)?;
         let info = self.end_replication(server)?;
+        self.state.refuses_replicas = false;
         record.note_history(&info.position);
         let told = self.report_primary(&info, &Replicas::new());
         let told = told.and_then(|()| self.store(&record.with_standbys(record.standbys.clone())));
@@ -87,7 +92,10 @@ impl Instance<'_> {
             if !scene.heirs().is_ok_and(|all| all.contains(&me)) {
                 return Err(format!("the copy on {me} may lack writes that another has"));
             }
-            let new = scene.claim(&me, &info.position, wall_ms());
+            let mut new = scene.claim(&me, &info.position, wall_ms());
+            if !self.is_live(info) {
+                new.restart = Restart::with(&new, &self.past(info)).to_string();
+            }
             match self.write(&new) {
                 Ok(()) => return Ok(new),
                 Err(text) if Instant::now() >= until => return Err(text),
@@ -205,6 +213,7 @@ impl Instance<'_> {
                 current
             },
             is_volatile: !self.settings.is_saved() && !info.is_logging,
+            needs_password: self.state.is_open.map_or(old.needs_password, |it| !it),
             // A primary that serves without a record counts as the first promotion.
             timeline: old.timeline.max(old.is_stand_in().into()),
             ..old.begun(&me, wall_ms())
@@ -265,10 +274,12 @@ impl Instance<'_> {
         report.problem = self
             .deafness(info)
             .or(refusal)
+            .or_else(|| self.other_access(None))
             .or_else(|| self.lack_of_rights());
         let hints = Hints {
             keeps_record: true,
             is_volatile: !self.settings.is_saved(),
+            is_open: self.state.is_open,
             lags: standing::lags(info, replicas),
             ..Hints::default()
         };

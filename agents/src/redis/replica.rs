@@ -16,7 +16,7 @@ use crate::{
     scratch::now_ms,
 };
 use client::time;
-use crmd_core::copies::{Report, State};
+use crmd_core::copies::{Advice, Report, State};
 use scheduler::view::{NodeKind, View};
 use std::{
     thread,
@@ -59,8 +59,7 @@ impl Instance<'_> {
         let (me, began) = (self.me()?, Instant::now());
         let is_hurried = occasion.keeps_clients_waiting(&self.record()?);
         let until = began + if is_hurried { HURRY } else { CONNECTION };
-        let is_probe = occasion == Occasion::Monitor && !self.call.is_recurring();
-        let may_act = !is_probe && self.call.is_managed();
+        let may_act = self.may_act(occasion);
         loop {
             if info.is_loading {
                 let hints = Hints {
@@ -90,6 +89,9 @@ impl Instance<'_> {
             };
             let way = self.way_for_replica(&record.primary, &info);
             if may_act && !info.aims_at(&way) {
+                if let Err(why) = self.keep_surplus(&info, &record) {
+                    return self.report_unkept(&why);
+                }
                 self.client
                     .follow(&way.0, &way.1.to_string(), in_seconds(2))?;
             }
@@ -111,6 +113,18 @@ impl Instance<'_> {
             self.fresh_cluster()?;
             info = self.client.info(in_seconds(1))?;
         }
+    }
+
+    fn report_unkept(&mut self, why: &str) -> Result<(), String> {
+        let (service, me) = (self.cluster()?.service(), self.me()?);
+        let problem = Advice::new(
+            format!(
+                "The copy of {service} on {me} does not follow the primary, which may lack some of its data, because that data cannot be set aside: {why}"
+            ),
+            "mend that, or stop that copy and move its data files away",
+        );
+        let report = Report::of(State::Disconnected).with_problem(problem);
+        self.publish(NEVER, report, &Hints::default())
     }
 
     /// What the record's primary says, if it serves. A notification may be newer than its report.
@@ -201,10 +215,14 @@ impl Instance<'_> {
             // Whatever it has been before, it is a replica now.
             (self.state.followed, self.state.served) = (Some(info.run_id.clone()), None);
             self.state.has_yielded = false;
+            self.note_following(record);
         }
         if is_linked && is_recorded {
             self.remember(record);
-            report.problem = self.deafness(info).or_else(|| self.lack_of_rights());
+            let access = self.other_access(primary.is_open);
+            report.problem = access
+                .or_else(|| self.deafness(info))
+                .or_else(|| self.lack_of_rights());
         }
         let has_lasted =
             self.is_live(info) && self.position(info).is_some_and(|it| record.knows(&it));
@@ -221,7 +239,7 @@ impl Instance<'_> {
     }
 
     /// Whether this process has followed a primary, or has been one.
-    fn is_live(&self, info: &Info) -> bool {
+    pub(super) fn is_live(&self, info: &Info) -> bool {
         info.is_linked
             || info.unlinked_s.is_some()
             || self.state.served.as_ref() == Some(&info.run_id)
@@ -234,7 +252,7 @@ impl Instance<'_> {
 
     /// How much the copy has, if that is known. What a server has loaded from its log is not described by its offset.
     pub(super) fn position(&self, info: &Info) -> Option<Position> {
-        match self.settings.is_logged() && !self.state.is_from_snapshot && !self.is_live(info) {
+        match self.has_loaded_log() && !self.is_live(info) {
             _ if info.is_loading || self.state.has_yielded || self.is_emptied(info) => None,
             true => self.note()?.end,
             false => Some(info.position.clone()),
@@ -305,7 +323,7 @@ impl Instance<'_> {
             is_remembered: noted
                 .is_some_and(|it| (it.lineage, it.timeline) == (record.lineage, record.timeline)),
             is_saved: self.settings.is_saved(),
-            is_logged: self.settings.is_logged(),
+            is_logged: self.settings.asks_for_log() || self.state.is_from_log,
             has_keys: info.has_keys,
             is_emptied: self.is_emptied(info),
             written_ms: self.state.written_ms,

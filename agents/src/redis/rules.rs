@@ -1,5 +1,7 @@
 //! Decides which copies of Redis are current, and which may be promoted. Nothing here reads a file, a clock or a server.
 
+pub(super) mod divergence;
+pub(super) mod durability;
 pub(super) mod heirs;
 pub(super) mod standing;
 
@@ -19,6 +21,9 @@ pub(super) struct Hints {
     /// Of a primary: it writes nothing to its disk.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_volatile: bool,
+    /// Of a primary: whether it admits clients without a password.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) is_open: Option<bool>,
     /// Of a replica: it is loading its data, and will then say how much that is.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_loading: bool,

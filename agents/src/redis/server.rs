@@ -71,9 +71,7 @@ impl Instance<'_> {
         if self.is_replicated() {
             command.arg("--replicaof").args(NOWHERE);
         }
-        if self.state.is_from_snapshot {
-            command.args(["--appendonly", "no"]);
-        }
+        command.args(self.log_options());
         command.current_dir(&settings.folder).process_group(0);
         command
             .stdout(Stdio::null())
@@ -81,11 +79,11 @@ impl Instance<'_> {
         let mut child = owner.spawn(&mut command)?;
         self.state.process = Process::with_id(child.id().cast_signed());
         self.state.save()?;
-        let may_load_on = self.is_replicated() && !self.state.is_from_snapshot;
+        let may_load_on = self.is_replicated();
         let patient_until = Instant::now() + CONNECTION;
         while matches!(child.try_wait(), Ok(None)) {
             match self.client.info(in_seconds(1)) {
-                Ok(info) if !info.is_loading => return Ok(self.begin_log()?),
+                Ok(info) if !info.is_loading => return Ok(()),
                 Ok(_) if may_load_on && Instant::now() >= patient_until => return Ok(()),
                 Err(Trouble::Refused(text)) if text.contains(super::client::NO_LOGIN) => {
                     return Err(format!("{text}: {}", super::client::LOGIN_REMEDY).into());
@@ -98,23 +96,6 @@ impl Instance<'_> {
         }
         let reason = complaint(complaints, &self.settings, &owner);
         Err(format!("Redis does not start: {reason}").into())
-    }
-
-    /// Has a server that has loaded a snapshot write its first log. Started with a log, it would have ignored the snapshot.
-    fn begin_log(&self) -> Result<(), String> {
-        if !self.state.is_from_snapshot {
-            return Ok(());
-        }
-        let begun = self
-            .client
-            .run(&[&["config", "set", "appendonly", "yes"]], in_seconds(5));
-        begun.map_err(|trouble| {
-            let snapshot = self.settings.snapshot.display();
-            format!(
-                "Redis has {snapshot} but no log, and cannot be told to write one: {}",
-                String::from(trouble)
-            )
-        })
     }
 }
 

@@ -3,6 +3,7 @@
 use super::{
     config::{Config, Login},
     includes,
+    rules::durability::{Cache, LOG, Setting},
 };
 use crate::{call::Call, programs::Owner};
 use std::path::{Path, PathBuf};
@@ -21,6 +22,8 @@ pub const USUAL_CONFIGS: [&str; 5] = [
     "/etc/valkey/default.conf",
     "/etc/redis/default.conf",
 ];
+/// The parameter that declares a cache.
+pub const CACHE: &str = "cache";
 pub(super) const USUAL_PORT: u16 = 6379;
 
 /// Where a server keeps its files, and how the copies reach each other.
@@ -31,6 +34,8 @@ pub(crate) struct Settings {
     pub(super) owner: Result<Owner, String>,
     pub(super) config: PathBuf,
     pub(super) directives: Config,
+    /// Why the server may lose writes, if it may.
+    pub(super) cache: Option<Cache>,
     /// The login that the parameters give the agent.
     pub(super) login: Option<Login>,
     /// The folder in which the server is started.
@@ -99,7 +104,9 @@ impl Settings {
             user: parameter("admin_user").map(str::to_owned),
             password: Some(password.to_owned()),
         });
+        let is_declared = parameter(CACHE).and_then(cib::value::boolean) == Some(true);
         Self {
+            cache: Cache::of(is_declared, &directives),
             program: parameter("bin").unwrap_or(program).into(),
             config: resolved(config),
             login,
@@ -121,9 +128,26 @@ impl Settings {
         }
     }
 
-    /// Whether the server appends every write to a file.
+    /// Whether the configuration file has the server append every write to a log.
+    pub(super) fn asks_for_log(&self) -> bool {
+        self.directives.is_on(LOG.name)
+    }
+
+    /// Whether only the agent has it do that.
+    pub(super) fn imposes_log(&self) -> bool {
+        self.cache.is_none() && !self.asks_for_log()
+    }
+
+    /// Whether either of them does.
     pub(super) fn is_logged(&self) -> bool {
-        self.directives.is_on("appendonly")
+        self.cache.is_none() || self.asks_for_log()
+    }
+
+    /// The value that the configuration file gives a setting.
+    pub(super) fn in_file(&self, setting: Setting) -> &str {
+        self.directives
+            .value(setting.name)
+            .unwrap_or(setting.default)
     }
 
     /// Whether it writes its data to the disk at all. By default, it makes snapshots.
@@ -131,19 +155,25 @@ impl Settings {
         self.is_logged() || self.directives.value("save") != Some("")
     }
 
-    /// One of these files exists if the server has a whole log.
-    pub(super) fn signs_of_log(&self) -> [PathBuf; 2] {
-        let mut manifest = self.log.as_os_str().to_owned();
-        manifest.push(".manifest");
-        [manifest.into(), self.single_log.clone()]
+    /// The file of the log that has this ending.
+    pub(super) fn log_part(&self, ending: &str) -> PathBuf {
+        let mut path = self.log.as_os_str().to_owned();
+        path.extend([".", ending].map(std::ffi::OsStr::new));
+        path.into()
     }
 
-    /// The files and folders from which the server loads its data.
-    pub(super) fn loaded_files(&self) -> Vec<PathBuf> {
-        match self.is_logged() {
-            true => vec![self.log_folder.clone(), self.single_log.clone()],
-            false => vec![self.snapshot.clone()],
-        }
+    pub(super) fn manifest(&self) -> PathBuf {
+        self.log_part("manifest")
+    }
+
+    /// The file that takes the writes while the server has no whole log.
+    pub(super) fn unfinished_log(&self) -> PathBuf {
+        let name = self.log.file_name().unwrap_or_default().display();
+        self.log_folder.join(format!("temp-{name}.incr"))
+    }
+
+    pub(super) fn shares_log_with(&self, other: &Self) -> bool {
+        self.is_logged() && other.is_logged() && self.log == other.log
     }
 
     /// The host and the port that a replica follows if the primary is on this node.
@@ -172,8 +202,7 @@ impl Settings {
             return Some(Shared::Port(other.own_port));
         }
         let snapshot = Some(&self.snapshot).filter(|it| **it == other.snapshot);
-        let are_logged = self.is_logged() && other.is_logged();
-        let file = snapshot.or(Some(&self.log).filter(|it| are_logged && **it == other.log))?;
+        let file = snapshot.or(self.shares_log_with(other).then_some(&self.log))?;
         Some(Shared::Data(file.clone()))
     }
 }
@@ -275,5 +304,9 @@ mod tests {
             shared(&[own], "port 6380\ndir /data"),
             Some(Shared::Data("/data/dump.rdb".into()))
         );
+        let beside = "port 6380\ndir /data\ndbfilename other.rdb";
+        let log = "/data/appendonlydir/appendonly.aof";
+        assert_eq!(shared(&[own], beside), Some(Shared::Data(log.into())));
+        assert_eq!(shared(&[own, (CACHE, "true")], beside), None);
     }
 }

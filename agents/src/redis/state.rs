@@ -24,6 +24,26 @@ pub(super) struct State {
     pub(super) has_had_keys: bool,
     /// The server is to have a log, but has only had a snapshot to load.
     pub(super) is_from_snapshot: bool,
+    /// The server was started with a log.
+    pub(super) is_from_log: bool,
+    /// The log on the disk is this server's, although it may not be whole yet.
+    pub(super) writes_log: bool,
+    /// The agent has given the server other settings for its log than its file may have.
+    pub(super) is_overridden: bool,
+    /// The other resource or process whose log has the same name.
+    pub(super) log_rival: Option<String>,
+    /// Why the server does not put every write on its disk.
+    pub(super) log_failure: Option<String>,
+    /// The snapshot is known to have keys.
+    pub(super) has_saved_keys: bool,
+    /// The last record whose primary the server has followed.
+    pub(super) followed_record: Option<String>,
+    /// Whether the server admits clients without a password.
+    pub(super) is_open: Option<bool>,
+    /// It refuses the login with which it follows its primary.
+    pub(super) refuses_replicas: bool,
+    /// It had no password, and has got that of the last primary.
+    pub(super) has_borrowed_password: bool,
     /// Since when writes have got no answer from a primary that answers otherwise.
     pub(super) paused_ms: Option<u64>,
     /// Since when the node of a primary has been cut off from the network of its clients.

@@ -189,6 +189,16 @@ fn a_new_database_keeps_off_remote_nodes_and_an_existing_one_is_unchanged() {
 }
 
 #[test]
+fn only_redis_can_be_declared_a_cache() {
+    let place = Place::new();
+    let add = "service add sessions --cache --address 192.0.2.100 --force";
+    let misplaced = format!("{add} --template address");
+    place.expect_no_change(&misplaced, 64, "--cache means nothing");
+    place.expect(add, 0, "cache = true");
+    place.expect_no_change(add, 0, "sessions is unchanged");
+}
+
+#[test]
 fn a_second_redis_gets_its_own_socket_and_the_first_is_unchanged() {
     let place = Place::new();
     let first = "service add cache --template redis --address 192.0.2.100 --force";

@@ -11,6 +11,7 @@ mod postgresql;
 mod redis_adoption;
 mod redis_copies;
 mod redis_days;
+mod redis_durability;
 mod redis_upgrade;
 mod redis_waits;
 
@@ -28,7 +29,7 @@ const WAIT: Wait = Wait::up_to(Duration::from_secs(120)).every_ms(300);
 /// Debian's `redis-server` is a link to this program, whose package starts no service.
 const REDIS: &str = "/usr/bin/redis-check-rdb";
 const NEEDED_BY_REDIS: [&str; 2] = [REDIS, "/usr/bin/redis-cli"];
-/// Redis's default: a snapshot now and then.
+/// Redis's default: a snapshot now and then. The agent adds a log, unless the service is a cache.
 const SNAPSHOTS: &str = "";
 const EVERY_WRITE_ON_DISK: &str = "appendonly yes\nappendfsync always";
 /// The options with which a copy that has failed does not start again.
@@ -229,7 +230,7 @@ fn redis_keeps_confirmed_writes_when_one_primary_after_the_other_is_killed() {
     redis.write(1001..=1100, 2);
     redis.kill_process();
     assert_eq!(redis.count(), 1100);
-    assert_has(&redis.0.added, "appendonly yes");
+    assert_has(&redis.ask("info persistence"), "aof_enabled:1");
 }
 
 const FREEZE_REDIS: &str = "kill -STOP $(cat /run/redis/redis-server.pid)";
@@ -269,7 +270,7 @@ fn a_frozen_redis_is_named_and_replaced_unless_it_has_the_only_copy() {
         .run(&format!("crm_standby -N {} -v off", third.unwrap()));
     WAIT.until("the replica has started", || redis.runs_on(third.unwrap()));
     site.cluster.rest();
-    // These writes are only in the memory of that process.
+    // No other copy has these writes.
     site.cluster
         .on(second, &FREEZE_REDIS.replace("STOP", "CONT"));
     assert_eq!((redis.count(), site.cluster.fenced()), (200, 0));

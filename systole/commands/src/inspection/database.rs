@@ -171,6 +171,9 @@ pub(crate) struct NodeData {
     /// That service has data on this node's disk, and no server that is in use.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_redis_data: bool,
+    /// Whether that service would admit clients without a password on this node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    is_redis_open: Option<bool>,
     /// The server and the data for a new MariaDB service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     mariadb: Option<mariadb::adoption::Server>,

@@ -72,6 +72,9 @@ pub(super) struct Wish {
     /// postgresql, mariadb: a second address, which leads readers to a standby that is up to date, or else to the primary.
     #[arg(long, value_name = "IP[/BITS]", value_parser = address)]
     pub(super) read_address: Option<String>,
+    /// redis: it is a cache, which may lose writes. Redis then does not have to put every write on its disk.
+    #[arg(long)]
+    pub(super) cache: bool,
     /// drbd: the name of the resource in DRBD's configuration.
     #[arg(long, value_name = "RESOURCE", value_parser = text)]
     pub(super) drbd: Option<String>,
@@ -148,7 +151,7 @@ impl Template {
                 "without-standby",
                 "read-address",
             ],
-            Self::Redis => &["address", "config"],
+            Self::Redis => &["address", "config", "cache"],
             Self::Mariadb => &["address", "config", "data", "from", "read-address"],
             Self::Nfs => &["address", "unit", "config", "device", "directory", "fstype"],
             Self::Drbd => &["address", "unit", "drbd", "device", "directory", "fstype"],
@@ -227,6 +230,7 @@ impl Wish {
             ("from", self.from.is_some()),
             ("without-standby", self.without_standby.is_some()),
             ("read-address", self.read_address.is_some()),
+            ("cache", self.cache),
             ("drbd", self.drbd.is_some()),
             ("device", self.device.is_some()),
             ("directory", self.directory.is_some()),
@@ -258,6 +262,7 @@ impl Wish {
             }
             _ if has(&["command", "every"]) => Some(Template::Job),
             _ if !self.relations.with.is_empty() && !has(&["address"]) => Some(Template::Job),
+            _ if has(&["cache"]) => Some(Template::Redis),
             _ if has(&["drbd"]) => Some(Template::Drbd),
             _ if has(&["unit", "server"]) => Some(Template::Web),
             _ if has(&["data", "from", "without-standby", "read-address"]) => {

@@ -37,7 +37,6 @@ fn redis_is_refused_unless_every_node_shows_the_same_data() {
     use_by_hand(&cluster, "beta", "sadd written 1 2 3");
     let said = refusal(&cluster, &server);
     assert_has(&said, "The database /run/node/redis differs between");
-    assert_has(&said, "appendonly yes");
 
     cluster.run(&format!("chmod 600 {included}"));
     let cause = format!("the data of db-server cannot be checked: cannot read {included}");

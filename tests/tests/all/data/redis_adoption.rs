@@ -45,7 +45,7 @@ fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
         ("dbfilename", "other.rdb", "dump.rdb", "names another place"),
     ] {
         on_first(&format!("config set {name} {own}"));
-        assert_has(&cluster.refused(&add, 78), reason);
+        assert_has(&cluster.refused(&format!("{add} --cache"), 78), reason);
         on_first(&format!("config set {name} {usual}"));
     }
 
@@ -85,6 +85,10 @@ fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
         .all(|(line, number)| line.parse() == Ok(number));
     assert!(is_whole && !counted.is_empty(), "{counted}");
     assert_has(&site.cluster.run(&site.add_command), "db is unchanged");
+    for node in NODES {
+        let info = || site.cluster.on(node, "redis-cli info persistence");
+        WAIT.until("the server logs", || info().contains("aof_enabled:1"));
+    }
 
     // Start Redis Sentinel again, as a reboot would. The status must warn about it, but no Redis server may be restarted or change its role.
     let reports = || {

@@ -162,7 +162,7 @@ fn a_replica_that_an_interrupted_copy_has_emptied_does_not_empty_the_primary() {
         "rdbcompression no",
         "loading-process-events-interval-bytes 1024",
     ];
-    let options = "--meta failure-timeout=3s";
+    let options = "--cache --meta failure-timeout=3s";
     let Some(redis) = Redis::up(
         "Redis with an emptied replica",
         &settings.join("\n"),

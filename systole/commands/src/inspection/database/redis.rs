@@ -60,7 +60,8 @@ impl Database for Redis {
     }
 
     fn risky_settings(&self, need: &Need, _: &Paths) -> Result<Vec<Remark>, String> {
-        Ok(settings::risks(&Persistence::of(&need.parameters)?))
+        let persistence = Persistence::of(&need.parameters)?;
+        Ok(Vec::from_iter(settings::in_memory(&persistence)))
     }
 
     fn configured_data_folder(&self, need: &Need) -> Option<std::path::PathBuf> {
@@ -81,6 +82,11 @@ impl Database for Redis {
         let need = resource.need;
         let running = running(taker, need, all);
         let is_adopted = running.as_ref().is_some_and(|it| it.is_in_use);
+        if need.agent == redis::AGENT && need.is_promotable {
+            let in_file = || Some(Persistence::of(&need.parameters).ok()?.is_open);
+            let in_use = running.as_ref().filter(|_| is_adopted);
+            data.is_redis_open = in_use.and_then(|it| it.is_open).or_else(in_file);
+        }
         data.server = data.server.take().or(running);
         if need.is_promotable
             && !is_adopted
@@ -100,14 +106,25 @@ impl Database for Redis {
             .iter()
             .filter_map(|(node, it)| Some((*node, it.server.as_ref()?)));
         let servers = Vec::from_iter(servers);
+        let openness = nodes
+            .iter()
+            .filter_map(|(node, it)| Some((*node, it.is_redis_open?)));
+        let mut findings = Vec::from_iter(settings::unequal_access(&Vec::from_iter(openness)));
         if !servers.iter().any(|it| it.1.is_in_use) {
-            return Verdict::default();
+            return Verdict {
+                findings,
+                adoption: None,
+            };
         }
         let stopped = nodes
             .iter()
             .filter(|(_, it)| it.server.is_none() && it.has_redis_data);
+        findings.extend(adoption::findings(
+            &servers,
+            &Vec::from_iter(stopped.map(|it| it.0)),
+        ));
         Verdict {
-            findings: adoption::findings(&servers, &Vec::from_iter(stopped.map(|it| it.0))),
+            findings,
             adoption: Some(adoption_of(&servers)),
         }
     }
@@ -181,6 +198,7 @@ fn running(taker: &mut Taker, need: &Need, all: &[Need]) -> Option<Server> {
         is_linked: running.is_linked,
         is_in_use: running.is_in_use,
         history: running.history,
+        is_open: running.is_open,
     })
 }
 

@@ -40,6 +40,7 @@ impl Maker<'_> {
         server
             .with("config", self.config_or(self.usual_config()))
             .with(WAIT_FOR_LAST_PRIMARY, "true")
+            .with_any(redis::CACHE, self.wish.cache.then_some("true"))
             .with_any("rundir", self.redis_folder().as_deref())
             .with_all(self.wish)
     }

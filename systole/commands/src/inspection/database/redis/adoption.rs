@@ -15,6 +15,8 @@ pub(in crate::inspection::database) struct Server {
     pub(super) is_in_use: bool,
     /// Its replication id.
     pub(super) history: String,
+    /// Whether it admits clients without a password, if it says.
+    pub(super) is_open: Option<bool>,
 }
 
 /// Each node with its server, and the nodes that have data on their disks but no server.

@@ -1,19 +1,10 @@
-//! Judges Redis's own settings and files: does a killed process or a blackout lose acknowledged writes?
+//! Judges Redis's own settings and files: does a boot lose the data, or a failover the password?
 
-use crate::inspection::{durability::warning, inventory::Remark};
-use ocf_agents::redis::Persistence;
-
-/// A snapshot without keys has only a few fields about the server, and is shorter than this.
-const EMPTY_SNAPSHOT_BYTES: usize = 256;
-
-/// Judges how Redis is set up to write to its disk.
-pub(super) fn risks(persistence: &Persistence) -> Vec<Remark> {
-    let remarks = [in_memory(persistence), unflushed(persistence)];
-    remarks.into_iter().flatten().collect()
-}
+use crate::inspection::{findings::Finding, inventory::Remark};
+use ocf_agents::redis::{EMPTY_SNAPSHOT_BYTES, Persistence};
 
 /// Some packages of Valkey have `dir ./`, and leave the folder to their unit. The agent starts the server in the folder of its socket.
-fn in_memory(persistence: &Persistence) -> Option<Remark> {
+pub(super) fn in_memory(persistence: &Persistence) -> Option<Remark> {
     let folder = persistence.folder.display().to_string();
     let name = folder.trim_end_matches('/').strip_prefix("/run/redis")?;
     (!name.contains('/')).then(|| Remark {
@@ -26,19 +17,22 @@ fn in_memory(persistence: &Persistence) -> Option<Remark> {
     })
 }
 
-fn unflushed(persistence: &Persistence) -> Option<Remark> {
-    let lost = match (persistence.is_logged, persistence.is_flushed) {
-        (true, true) => return None,
-        (true, false) => "a blackout loses the last writes to Redis",
-        (false, _) => {
-            "a blackout, or a crash while no replica runs, loses all writes to Redis since its last snapshot"
+/// Refuses copies of which only some ask for a password. Each node comes with whether its copy admits clients without one.
+pub(super) fn unequal_access(nodes: &[(&str, bool)]) -> Option<Finding> {
+    let those = |is_open| Vec::from_iter(nodes.iter().filter(|it| it.1 == is_open).map(|it| it.0));
+    let (open, closed) = (those(true), those(false));
+    (!open.is_empty() && !closed.is_empty()).then(|| {
+        let what = format!(
+            "Redis admits clients without a password on {}, but not on {}.",
+            open.join(", "),
+            closed.join(", ")
+        );
+        let next = "give all nodes the same requirepass, masterauth and users, in the files and on the servers that run";
+        Finding {
+            nodes: open.into_iter().map(str::to_owned).collect(),
+            ..Finding::failure(what, next)
         }
-    };
-    let next = format!(
-        "unless it is only a cache, put 'appendonly yes' and 'appendfsync always' into {}, and restart the service if it runs",
-        persistence.config.display()
-    );
-    Some(warning(lost, next))
+    })
 }
 
 /// Whether a data file of Redis that begins like this holds any key. Even a server that was never used leaves a snapshot.
@@ -56,25 +50,26 @@ pub(super) fn has_keys(beginning: &[u8]) -> bool {
 mod tests {
     use super::*;
 
-    fn said(remarks: Vec<Remark>) -> String {
-        remarks.into_iter().map(|it| it.what + "\n").collect()
-    }
-
     #[test]
-    fn redis_must_write_each_command_to_its_disk() {
+    fn only_a_cache_may_keep_its_data_where_a_boot_empties_it() {
         let with = |text: &str| {
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(&file, text).unwrap();
             let config = file.path().display().to_string();
             let parameters = [("config", &*config), ("user", "nobody at all")];
             let parameters = parameters.map(|(name, it)| (name.to_owned(), it.to_owned()));
-            said(risks(&Persistence::of(&parameters.into()).unwrap()))
+            in_memory(&Persistence::of(&parameters.into()).unwrap()).map(|it| it.fails)
         };
-        assert!(with("appendfsync always").contains("last snapshot"));
-        assert!(with("appendonly yes").contains("the last writes"));
-        let flushed = "appendonly yes\nappendfsync always";
-        assert_eq!(with(&format!("{flushed}\ndir /var/lib/redis")), "");
-        assert!(with(&format!("{flushed}\ndir ./")).contains("which a boot empties"));
+        assert_eq!(with("dir /var/lib/redis"), None);
+        assert_eq!(with("dir ./"), Some(true));
+        assert_eq!(with("dir ./\nsave ''"), Some(false));
+    }
+
+    #[test]
+    fn all_copies_ask_for_a_password_or_none_does() {
+        let open = |a, b| unequal_access(&[("a", a), ("b", b)]).map(|it| it.nodes.join(" "));
+        assert_eq!([open(true, true), open(false, false)], [None, None]);
+        assert_eq!(open(false, true).as_deref(), Some("b"));
     }
 
     #[test]

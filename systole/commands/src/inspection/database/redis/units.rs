@@ -69,11 +69,14 @@ pub(super) fn is_unrelated_redis(own: &Parameters, unit: &Unit) -> bool {
         let other = [("config", config), ("rundir", "/")];
         let other = Parameters::from(other.map(|(name, it)| (name.to_owned(), it.to_owned())));
         let (ours, theirs) = (Persistence::of(own).ok()?, Persistence::of(&other).ok()?);
-        // `files` lists the RDB snapshot first and then the append-only files, which Redis writes only if `is_logged` is set.
-        let written = |it: &Persistence| if it.is_logged { it.files.len() } else { 1 };
-        let mut files = theirs.files.iter().take(written(&theirs));
-        let shares_data =
-            files.any(|it| ours.files.iter().take(written(&ours)).any(|own| own == it));
+        // `files` lists the RDB snapshot first and then the append-only files, which Redis writes only if it has a log.
+        let written = |it: &Persistence, has_log| if has_log { it.files.len() } else { 1 };
+        let own_files = || ours.files.iter().take(written(&ours, ours.is_logged));
+        let mut files = theirs
+            .files
+            .iter()
+            .take(written(&theirs, theirs.is_logged_by_file));
+        let shares_data = files.any(|it| own_files().any(|own| own == it));
         let ports = redis_ports_of_resource(own)?;
         let shares_port = redis_ports_in_config(&theirs.config)?
             .iter()
