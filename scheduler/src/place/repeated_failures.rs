@@ -42,9 +42,10 @@ pub(super) fn ban_at_threshold(c: &mut Cluster, rsc: RscIx, node: NodeIx) {
     }
 }
 
-/// Whether the instances of a clone are promoted by an agent that does not compare them.
+/// Whether the instances of a clone outside a bundle are promoted by an agent that does not compare them.
 pub(super) fn is_blind(c: &Cluster, clone: RscIx) -> bool {
-    let first = c.rscs[clone].children.first();
+    let r = &c.rscs[clone];
+    let first = r.children.first().filter(|_| r.parent.is_none());
     first.is_some_and(|it| c.part_with(*it, Capability::PromotesBlindly).is_some())
 }
 
