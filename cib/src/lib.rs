@@ -43,7 +43,7 @@ pub mod xpath;
 
 pub use by_node::ByNode;
 pub use names::Word;
-pub use parse::parts;
+pub use parse::{describe_xml_error, parts};
 pub use suggest::suggest;
 pub use tree::{Descendants, Element, Node, ParseError};
 pub use version::Version;

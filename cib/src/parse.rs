@@ -437,7 +437,16 @@ impl<'a> Builder<'a> {
             quick_xml::Error::Syntax(_) => "close it; the text may have been cut off",
             _ => "write '&' as &amp; and '<' as &lt;, and no '--' in comments",
         };
-        fault(error_at, error.to_string(), expected)
+        fault(error_at, describe_xml_error(&error), expected)
+    }
+}
+
+/// Puts an error of quick-xml into words. Its own text only names the kind, and leaves the details to its source.
+#[must_use]
+pub fn describe_xml_error(error: &quick_xml::Error) -> String {
+    match std::error::Error::source(error) {
+        Some(details) => format!("{error}: {details}"),
+        None => error.to_string(),
     }
 }
 
@@ -744,7 +753,7 @@ mod tests {
         refused(
             "<a>x &y</a>",
             expect![
-                "line 1, column 6: ill-formed document: entity or character reference not closed: `;` not found before end of input; write '&' as &amp; and '<' as &lt;, and no '--' in comments"
+                "line 1, column 6: ill-formed XML: entity or character reference not closed: `;` not found before end of input; write '&' as &amp; and '<' as &lt;, and no '--' in comments"
             ],
         );
     }

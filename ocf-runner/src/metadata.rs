@@ -125,7 +125,7 @@ pub fn parse(text: &str) -> Result<Metadata, ParseError> {
     loop {
         let event = reader.read_event().map_err(|e| ParseError {
             position: reader.error_position(),
-            problem: e.to_string(),
+            problem: cib::describe_xml_error(&e),
         })?;
         match event {
             Event::Eof => break,
@@ -310,6 +310,7 @@ mod tests {
     #[test]
     fn something_else_is_refused() {
         assert!(parse("usage: agent {start|stop}").is_err());
-        assert!(parse("<a><b></a>").is_err());
+        let mismatch = parse("<a><b></a>").unwrap_err().problem;
+        assert!(mismatch.contains("expected `</b>`"), "{mismatch}");
     }
 }
