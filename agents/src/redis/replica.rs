@@ -335,7 +335,7 @@ impl Instance<'_> {
             record,
             copies: [(me.clone(), own)].into(),
             waits_for_last: waits
-                .is_some_and(|it| it == "ja" || cib::value::boolean(it) == Some(true)),
+                .is_none_or(|it| it == "ja" || cib::value::boolean(it) == Some(true)),
             ..Scene::default()
         };
         let cluster = self.cluster()?;
