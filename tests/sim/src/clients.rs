@@ -245,9 +245,14 @@ impl World<'_> {
 
     /// Has a node fenced by an administrator, whatever it is doing.
     pub(crate) fn ask_to_fence(&mut self, target: usize) {
+        let request = self.request_to_fence(target);
+        self.ask(request, Purpose::Noise);
+    }
+
+    pub(crate) fn request_to_fence(&mut self, target: usize) -> Request {
         let target = self.hosts[target].name.clone();
         self.note(None, format_args!("fencing of {target} is requested"));
-        let request = Request::fence(
+        Request::fence(
             target,
             "reboot".to_owned(),
             match self.universe.twist {
@@ -255,8 +260,7 @@ impl World<'_> {
                 _ => 10_000,
             },
             "root/sim".to_owned(),
-        );
-        self.ask(request, Purpose::Noise);
+        )
     }
 
     pub(crate) fn ask(&mut self, request: Request, purpose: Purpose) {

@@ -269,6 +269,10 @@ impl World<'_> {
                 self.cut_later(&shot, late_ms);
                 self.confirm(&shot, Grade::Acknowledged);
             }
+            Device::Trusted if self.neglects_next_order => {
+                self.neglects_next_order = false;
+                self.confirm(&shot, Grade::AcknowledgedTrusted);
+            }
             Device::Trusted => {
                 // If the device fails to act while nobody could notice it, no protocol can help. That case is excluded.
                 if !self.hears(shot.by, shot.target) || self.rng.chance(800) {

@@ -1,4 +1,4 @@
-//! Scripts: a cluster in which only what a list of steps says goes wrong, and in which devices and people are truthful.
+//! Scripts: a cluster in which only what a list of steps says goes wrong, and in which devices and people are truthful unless it says otherwise.
 //!
 //! The cluster runs a service, another that needs a ticket, and two databases. It settles after each step. At the end, everything
 //! is repaired, and the cluster must then serve without a person's help. `steps.rs` describes the language.

@@ -305,6 +305,8 @@ pub(crate) struct World<'a> {
     pub(crate) asked: BTreeMap<ClientId, Asked>,
     /// Whether fence devices take long, and then hit whatever is running.
     pub(crate) is_device_slow: bool,
+    /// Whether a trusted device accepts its next order, and does nothing.
+    pub(crate) neglects_next_order: bool,
     /// The answer to the last request that the administrator has waited for.
     pub(crate) answer: Option<Response>,
     /// The remaining steps of the administrator.
@@ -373,6 +375,7 @@ impl<'a> World<'a> {
             acts_until_ms: 0,
             asked: BTreeMap::new(),
             is_device_slow: false,
+            neglects_next_order: false,
             answer: None,
             steps: VecDeque::new(),
             repairs_due: false,

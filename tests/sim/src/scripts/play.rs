@@ -9,6 +9,7 @@ use crate::{
     character::{Course, Twist, Universe, Wish},
     checkers::Violation,
     chores::Chore,
+    clients::Purpose,
     configuration::{START, change},
     days::option,
     host::Host,
@@ -91,7 +92,8 @@ impl<'a> Play<'a> {
         // A machine that is reset while it serves may be hit while it boots.
         let resets =
             matches!(step, Step::Chore(Chore::Reimage, n) if self.world.hosts[*n].daemon.is_some());
-        let shots = (self.is_settled && self.is_orderly() && !resets)
+        let asks_for_it = matches!(step, Step::Fence { .. });
+        let shots = (self.is_settled && self.is_orderly() && !resets && !asks_for_it)
             .then_some(self.world.statistics.shots);
         match step {
             Step::Shutdown(nodes) => nodes.iter().for_each(|node| {
@@ -101,6 +103,7 @@ impl<'a> Play<'a> {
             }),
             Step::Stop(node) => self.world.stop_cluster(*node),
             Step::Crash(nodes) => nodes.iter().for_each(|node| self.world.unplug(*node)),
+            Step::Kill(node) => self.world.kill_all(*node, "by the script"),
             Step::Boot(nodes) => nodes.iter().for_each(|node| self.world.bring_up(*node)),
             Step::Chore(Chore::Rollback, node) if self.world.hosts[*node].image.is_none() => {
                 self.fail("expectation", "a rollback needs a snapshot".to_owned());
@@ -118,6 +121,11 @@ impl<'a> Play<'a> {
             Step::Revoke => self.revoke(),
             Step::Set(name, value) => self.set(name, value.as_deref()),
             Step::Slow => self.world.is_device_slow = true,
+            Step::Neglect => self.world.neglects_next_order = true,
+            Step::Fence { target, from } => {
+                let request = self.world.request_to_fence(*target);
+                self.world.ask_at(*from, request, Purpose::Noise);
+            }
             Step::Wait => {}
             Step::AwaitOrder => return self.await_order(),
             Step::Confirm => self.confirm(),
@@ -125,6 +133,7 @@ impl<'a> Play<'a> {
             Step::ExpectPrimary(_)
             | Step::ExpectService(_)
             | Step::ExpectDone(_)
+            | Step::ExpectFencing(..)
             | Step::ExpectShots(_)
             | Step::ExpectCasualties(_) => {
                 return self.expect(step);
@@ -273,6 +282,15 @@ impl<'a> Play<'a> {
         let holds = match step {
             Step::ExpectPrimary(has) => is(COMPARED, true) == *has,
             Step::ExpectService(runs) => is(SERVICE, false) == *runs,
+            Step::ExpectFencing(has_succeeded, words) => {
+                let daemons = world.hosts.iter().filter_map(|host| host.daemon.as_ref());
+                let mut records = daemons.flat_map(|it| &it.core.replicated().fencing);
+                records.any(|record| match &record.result {
+                    Some(Ok(_)) => *has_succeeded && record.origin.contains(words),
+                    Some(Err(reason)) => !has_succeeded && reason.contains(words),
+                    None => false,
+                })
+            }
             Step::ExpectShots(count) => world.statistics.shots == *count,
             Step::ExpectCasualties(count) => world.statistics.casualties == *count,
             Step::ExpectDone(is) => self.is_chore_done == *is,

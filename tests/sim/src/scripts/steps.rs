@@ -5,10 +5,11 @@
 //! | `nodes 3`, `nodes 2 witness` | the first step: the size of the cluster. The machines are called n1, n2 and so on. One more is spare. |
 //! | `nodes 3 majority`, `nodes 2 witness majority` | the same with `last-man-standing=false` |
 //! | `seed 7` | other delays than usual |
-//! | `device agent`, `device storage` | the fence device is an outside agent, or only takes a machine's storage away |
+//! | `device agent`, `device storage`, `device trusted` | the fence device is an outside agent, only takes a machine's storage away, or only accepts orders |
 //! | `shutdown n1 n2` | these stop the cluster and switch off, one after the other |
 //! | `stop n1` | it stops the cluster, and the machine stays up |
 //! | `crash n1 n2` | these lose their power at once. A machine stays off until `boot`, whatever a fence device is told. |
+//! | `kill n1` | all its processes are killed, and the machine stays up |
 //! | `boot n1 n2` | these boot, or start the cluster again |
 //! | `snapshot n1`, `rollback n1` | the cluster's files on this machine are copied; it loses its power, and that copy is put back |
 //! | `join n4`, `reinstall n1` | it loses its power, gets an empty disk, and joins under a new id. It stays off until `boot`. |
@@ -23,11 +24,14 @@
 //! | `change`, `change n1`, `revoke` | the configuration is changed on a node with a quorum, or on this one; the ticket is revoked |
 //! | `set NAME VALUE`, `unset NAME` | a cluster option is changed, or the default of `is-managed` |
 //! | `slow` | from now on, a fence device takes 25 s, and then hits whatever is running |
+//! | `neglect` | the trusted device accepts its next order, and does nothing |
+//! | `fence n1 from n2` | a person on n2 orders the fencing of n1 |
 //! | `wait`, `await order` | nothing is done; the script goes on when a device has got an order |
 //! | `confirm` | if the status asks for it, a person confirms those machines to be off that really are |
 //! | `lift` | if the status offers it, a person allows promotions that may lose data |
 //! | `expect primary`, `expect no primary` | the database whose agent only compares the copies has one, or has not |
 //! | `expect service`, `expect no service` | the ordinary service runs, or does not |
+//! | `expect fenced WORDS`, `expect failed WORDS` | the log has a successful fencing with these words in its cause, or a failed one with them in its error |
 //! | `expect shots 0` | so many running machines have been switched off by a fence device |
 //! | `expect casualties 0` | so many of them were running something |
 //!
@@ -40,7 +44,11 @@ use crate::{
 use std::{fmt, str::FromStr};
 
 /// The fence devices that a script can have in place of a power switch.
-const DEVICES: [(&str, Device); 2] = [("agent", Device::Agent), ("storage", Device::Storage)];
+const DEVICES: [(&str, Device); 3] = [
+    ("agent", Device::Agent),
+    ("storage", Device::Storage),
+    ("trusted", Device::Trusted),
+];
 
 /// The machines of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +82,7 @@ pub(super) enum Step {
     Shutdown(Vec<usize>),
     Stop(usize),
     Crash(Vec<usize>),
+    Kill(usize),
     Boot(Vec<usize>),
     Chore(Chore, usize),
     Cut(Vec<usize>),
@@ -84,6 +93,11 @@ pub(super) enum Step {
     Revoke,
     Set(String, Option<String>),
     Slow,
+    Neglect,
+    Fence {
+        target: usize,
+        from: usize,
+    },
     Wait,
     AwaitOrder,
     Confirm,
@@ -91,6 +105,8 @@ pub(super) enum Step {
     ExpectPrimary(bool),
     ExpectService(bool),
     ExpectDone(bool),
+    /// Whether it has succeeded, and words of its cause or its error.
+    ExpectFencing(bool, String),
     ExpectShots(u64),
     ExpectCasualties(u64),
 }
@@ -102,6 +118,7 @@ impl Step {
             Self::Shutdown(_) => "shutdown",
             Self::Stop(_) => "stop",
             Self::Crash(_) => "crash",
+            Self::Kill(_) => "kill",
             Self::Boot(_) => "boot",
             Self::Chore(chore, _) => chore.verb(),
             Self::Cut(_) => "cut",
@@ -115,6 +132,8 @@ impl Step {
             Self::Set(_, Some(_)) => "set",
             Self::Set(_, None) => "unset",
             Self::Slow => "slow",
+            Self::Neglect => "neglect",
+            Self::Fence { .. } => "fence",
             Self::Wait => "wait",
             Self::AwaitOrder => "await",
             Self::Confirm => "confirm",
@@ -122,6 +141,7 @@ impl Step {
             Self::ExpectPrimary(_)
             | Self::ExpectService(_)
             | Self::ExpectDone(_)
+            | Self::ExpectFencing(..)
             | Self::ExpectShots(_)
             | Self::ExpectCasualties(_) => "expect",
         }
@@ -134,6 +154,7 @@ impl Step {
             ["shutdown", names @ ..] => Self::Shutdown(nodes(names)?),
             ["stop", name] => Self::Stop(node(name)?),
             ["crash", names @ ..] => Self::Crash(nodes(names)?),
+            ["kill", name] => Self::Kill(node(name)?),
             ["boot", names @ ..] => Self::Boot(nodes(names)?),
             ["cut", names @ ..] => Self::Cut(nodes(names)?),
             ["heal"] => Self::Heal,
@@ -147,6 +168,11 @@ impl Step {
             ["set", name, value] => Self::Set((*name).to_owned(), Some((*value).to_owned())),
             ["unset", name] => Self::Set((*name).to_owned(), None),
             ["slow"] => Self::Slow,
+            ["neglect"] => Self::Neglect,
+            ["fence", target, "from", from] => Self::Fence {
+                target: node(target)?,
+                from: node(from)?,
+            },
             ["wait"] => Self::Wait,
             ["await", "order"] => Self::AwaitOrder,
             ["expect", "casualties", count] => Self::ExpectCasualties(count.parse().ok()?),
@@ -157,6 +183,9 @@ impl Step {
             ["expect", "service"] => Self::ExpectService(true),
             ["expect", "no", "service"] => Self::ExpectService(false),
             ["expect", "shots", count] => Self::ExpectShots(count.parse().ok()?),
+            ["expect", how @ ("fenced" | "failed"), words @ ..] => {
+                Self::ExpectFencing(*how == "fenced", words.join(" "))
+            }
             ["expect", "done"] => Self::ExpectDone(true),
             ["expect", "refused"] => Self::ExpectDone(false),
             [verb, name] => Self::Chore(
@@ -178,7 +207,13 @@ impl fmt::Display for Step {
                     .iter()
                     .try_for_each(|n| write!(f, " {}", node_name(*n)))
             }
+            Self::Fence { target, from } => {
+                write!(f, " {} from {}", node_name(*target), node_name(*from))
+            }
+            Self::ExpectFencing(true, words) => write!(f, " fenced {words}"),
+            Self::ExpectFencing(false, words) => write!(f, " failed {words}"),
             Self::Stop(node)
+            | Self::Kill(node)
             | Self::Change(Some(node))
             | Self::Chore(_, node)
             | Self::Standby(node, _) => {
@@ -276,6 +311,9 @@ mod tests {
     #[test]
     fn a_script_is_printed_as_it_is_read() {
         let text = "nodes 2 witness majority; seed 4; device agent; shutdown n2 n1; boot n3 +200; join n4; expect done; expect no primary";
+        assert_eq!(text.parse::<Script>().unwrap().to_string(), text);
+        let text =
+            "nodes 3; device trusted; neglect; fence n2 from n1; kill n2; expect failed still up";
         assert_eq!(text.parse::<Script>().unwrap().to_string(), text);
         let commented = "# why\nnodes 2\n\ncrash n1 # the first\n".parse::<Script>();
         assert_eq!(commented.unwrap().to_string(), "nodes 2; crash n1");
