@@ -5,7 +5,7 @@
 use crate::{peers::Peers, unfinished};
 use proto::fencing::{FenceReply, HistoryEntry};
 use std::time::Duration;
-use stonithd_core::{HistoryState, Request};
+use stonithd_core::{Grade, HistoryState, Request};
 use tokio::time::{Instant, sleep};
 
 /// How long the other daemons may take to answer. The earlier coordinator's is often lost, and the failover waits meanwhile.
@@ -52,7 +52,7 @@ fn known(order: &Request, entries: &[HistoryEntry]) -> Known {
     let is_believed = |device: &str| !order.device.split('!').any(|out| out == device);
     let success = entries.iter().find(|e| {
         (&e.intent, &e.action) == (&order.intent, &order.action)
-            && !e.grade.is_empty()
+            && Grade::from_name(&e.grade).is_some_and(Grade::may_be_repeated)
             && e.device.split(',').all(is_believed)
     });
     success.map_or(Known::Unproven, |entry| {
@@ -108,6 +108,13 @@ mod tests {
         ] {
             assert_eq!(known(&order(""), &[other]), Known::Unproven);
         }
+    }
+
+    #[test]
+    fn the_acknowledgement_of_a_trusted_device_is_not_taken() {
+        let mut done = entry("a-1-1:loss", "reboot", "done");
+        done.grade = Grade::AcknowledgedTrusted.name().to_owned();
+        assert_eq!(known(&order(""), &[done]), Known::Unproven);
     }
 
     #[test]

@@ -72,6 +72,7 @@ impl Lead<'_> {
         self.ask_due();
         self.bootstrap();
         if !self.local.facts.may_coordinate() {
+            self.c.fencing.note_no_quorum();
             return self.abdicate();
         }
         self.c.fencing.note_quorum(self.local.facts.ms());
@@ -154,6 +155,15 @@ impl Lead<'_> {
         self.pauses_step();
         self.expire_tokens();
         self.fencing_tick();
+        let (rests, local) = (self.rests(), &mut *self.local);
+        if self
+            .c
+            .unrecorded
+            .step(&local.facts, &local.lost_access, rests, &mut local.out)
+        {
+            self.c
+                .dirty("a node has lost its access, or no longer lacks it");
+        }
         self.overdue();
     }
 

@@ -39,7 +39,8 @@ use cib::Element;
 use cycle::{free_addresses::FreeAddresses, showing::Showing, unseen::ProbeTimer};
 use fencing::{
     backoff::Backoff, boots::Boots, devices::Devices, fence_times::Stopwatch,
-    own_orders::OwnOrders, power::Power, reboots::PowerOns, watchdog::Watchdog, wiring::Wiring,
+    lost_access::LostAccess, own_orders::OwnOrders, power::Power, reboots::PowerOns,
+    watchdog::Watchdog, wiring::Wiring,
 };
 use isolation::{no_quorum::Isolated, recovery_without_fencing::NoQuorumForecast, untold::Untold};
 use peers::{
@@ -98,6 +99,7 @@ pub(crate) struct Local {
     pub(crate) startup: Startup,
     pub(crate) probes: ProbeTimer,
     pub(crate) wiring: Wiring,
+    pub(crate) lost_access: LostAccess,
     pub(crate) quarantine: Quarantine,
     pub(crate) out: Outbox,
 }
@@ -135,6 +137,7 @@ impl Local {
             startup: Startup::default(),
             probes: ProbeTimer::default(),
             wiring: Wiring::default(),
+            lost_access: LostAccess::default(),
             quarantine: Quarantine::default(),
             out: Outbox::default(),
             facts: Facts::new(identity, settings, now),

@@ -470,7 +470,7 @@ impl Fencer {
         self.commands.push_back(Command::Reply { client, reply });
     }
 
-    /// Returns the earlier answer if the same intent comes again after it succeeded.
+    /// Returns the earlier answer if the same intent comes again after it succeeded, unless that answer has gone stale.
     fn answered_before(&self, request: &Request) -> Option<Reply> {
         let entry = self.history.entries().find(|e| {
             !request.intent.is_empty()
@@ -478,7 +478,12 @@ impl Fencer {
                 && e.target == request.target
                 && e.action == request.action
         })?;
-        entry.success()
+        entry.success().filter(|reply| {
+            reply
+                .result
+                .as_ref()
+                .is_ok_and(|grade| grade.may_be_repeated())
+        })
     }
 
     /// Returns the answer to the order that ends a reboot, if this daemon has carried out that reboot up to its "on".

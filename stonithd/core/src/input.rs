@@ -227,6 +227,12 @@ impl Grade {
         matches!(self, Self::VerifiedOff | Self::AcknowledgedTrusted)
     }
 
+    /// Whether a success may also answer a later request for the same order. A trusted acknowledgement may not: it is a proof only
+    /// if the target falls silent at once, and the new caller could not tell that (safety.md, 24).
+    pub fn may_be_repeated(self) -> bool {
+        self != Self::AcknowledgedTrusted
+    }
+
     /// Returns the grade with this name on the wire.
     pub fn from_name(name: &str) -> Option<Self> {
         [

@@ -5,7 +5,9 @@ use super::{
         announcements::Announcements, doubts::DoubtTracker, notified::Notified, orders::Orders,
         planner::Planner, queries::Queries,
     },
-    fencing::{mass_loss::MassLoss, operations::Operations, pauses::HeldFencing},
+    fencing::{
+        mass_loss::MassLoss, operations::Operations, pauses::HeldFencing, unrecorded::Unrecorded,
+    },
     holds::{failed_starts::HeldCopies, vanished::Vanished},
     isolation::Unproven,
     lockspaces::LockKeeper,
@@ -34,6 +36,7 @@ pub(crate) struct Coordinator {
     pub(super) waits_due_ms: Option<u64>,
     pub(super) unproven: Unproven,
     pub(super) locks: LockKeeper,
+    pub(super) unrecorded: Unrecorded,
     pub(super) orders: Orders,
     pub(super) doubts: DoubtTracker,
     pub(super) held: HeldFencing,
@@ -83,6 +86,7 @@ impl Coordinator {
             waits_due_ms: None,
             unproven: Unproven::default(),
             locks: LockKeeper::default(),
+            unrecorded: Unrecorded::default(),
             orders: Orders::default(),
             doubts: DoubtTracker::new(&local.facts),
             held: HeldFencing::default(),
@@ -180,6 +184,7 @@ impl Coordinator {
             && self.planner.rests()
             && self.work.is_idle()
             && self.fencing.is_empty()
+            && !local.lost_access.examines(&local.facts.roster())
             && !local.facts.leaving().somebody_leaves()
             && !self.somebody_comes(local)
             && !local.facts.takes_over_soon()

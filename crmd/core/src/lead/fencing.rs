@@ -5,6 +5,7 @@ pub(super) mod mass_loss;
 pub(super) mod operations;
 pub(super) mod pauses;
 pub(super) mod postponement;
+pub(super) mod unrecorded;
 mod watchdog;
 
 use super::{
@@ -22,7 +23,7 @@ use crate::{
     ids::NodeName,
     input::{FenceOutcome, ProposeError},
     level::Level,
-    member::fencing::{Record, backoff::LONGEST_MS},
+    member::fencing::{Record, backoff::LONGEST_MS, lifecycle::Report},
     membership::Reach,
     message::OrderKind,
     protocol::compat::orders::power_on_id_for_reboot,
@@ -111,7 +112,8 @@ impl Lead<'_> {
 
     /// Why the last decision fences a node, with the details an operator needs.
     pub(super) fn reason_to_fence(&self, node: &NodeName) -> String {
-        if let Some(reason) = self.c.locks.reason_to_fence(node) {
+        let unrecorded = self.c.unrecorded.reason_to_fence(node);
+        if let Some(reason) = unrecorded.or(self.c.locks.reason_to_fence(node)) {
             return reason.clone();
         }
         let reason = self.c.planner.fence_reasons().get(&**node).cloned();
@@ -245,6 +247,7 @@ impl Lead<'_> {
             .known_off(&order.target)
             .filter(|_| may_be_done);
         let confirmed = self.local.facts.evidence.confirmation_of(intent);
+        let confirmed = confirmed.map(Report::to_outcome);
         let was_found_off = self.local.facts.proofs().was_found_off(&order.target);
         // An earlier order or a person may have meant the node to stay off.
         let is_off_by_others = confirmed.is_none() && known.is_some() && !was_found_off;

@@ -14,6 +14,7 @@ pub(super) mod fence_loop;
 pub(super) mod fence_times;
 pub(super) mod history;
 pub(crate) mod lifecycle;
+pub(crate) mod lost_access;
 pub(super) mod open_orders;
 pub(super) mod own_access;
 pub(crate) mod own_orders;

@@ -91,6 +91,10 @@ const ROUND: &[Step] = &[
         |Node { local, .. }| local.blockers.deadline(local.facts.ms()),
     ),
     Step::timed(
+        |node| node.local.lost_access_step(),
+        |node| node.local.lost_access.deadline(),
+    ),
+    Step::timed(
         |node| match node.leading() {
             Some(mut lead) => lead.coordinate(),
             None => node.local.drop_old_doubts(),

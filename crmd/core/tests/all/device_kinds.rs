@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)] // nothing here but tests
 
-use crate::stage::{Stage, change, options, prefers, resource};
+use crate::stage::{Stage, change, option, options, prefers, resource};
 use crmd_core::{
     entry::{Entry, Grade, SbdDaemon},
     input::Input,
@@ -129,6 +129,60 @@ fn a_device_that_has_called_a_running_node_off_proves_nothing() {
         stage.pass(60_000);
         assert!(stage.fenced.is_empty() && stage.starts().is_empty());
     }
+}
+
+/// The same with a disk on which a and b have been unfenced.
+fn unfenced() -> Stage {
+    let mut stage = fenced_by("fence_scsi");
+    let device = r#"<primitive id="power" class="stonith" type="fence_scsi"><meta_attributes id="m"><nvpair id="u" name="provides" value="unfencing"/></meta_attributes></primitive>"#;
+    stage.power = Some(("power", true));
+    stage.ask(change("replace", "resources", device));
+    ask(&mut stage, "on");
+    stage.pass(70_000);
+    assert_eq!(stage.opened, ["a", "b"]);
+    assert!(stage.fenced.is_empty());
+    stage
+}
+
+fn is_blamed(stage: &Stage) -> bool {
+    let mut entries = stage.applied.iter();
+    entries.any(|entry| matches!(entry, Entry::Miswired(_)))
+}
+
+#[test]
+fn the_only_node_without_its_access_is_fenced_unless_the_cluster_is_in_maintenance() {
+    let mut stage = unfenced();
+    stage.ask(option("maintenance-mode", "true"));
+    stage.is_cut_off = true;
+    stage.pass(130_000);
+    assert!(stage.fenced.is_empty());
+    stage.ask(option("maintenance-mode", "false"));
+    stage.pass(15_000);
+    assert_eq!(stage.fenced, ["a"]);
+    assert!(!is_blamed(&stage));
+}
+
+#[test]
+fn a_disk_that_has_lost_all_keys_gets_nobody_fenced() {
+    let mut stage = unfenced();
+    stage.power = Some(("power", false));
+    stage.pass(130_000);
+    assert!(stage.fenced.is_empty() && is_blamed(&stage));
+}
+
+#[test]
+fn a_single_off_about_the_access_of_a_node_gets_nobody_fenced() {
+    let mut stage = unfenced();
+    stage.is_cut_off = true;
+    stage.asked_power.clear();
+    let was_asked = (0..700).any(|_| {
+        stage.pass(100);
+        stage.asked_power.iter().any(|(node, _)| node == "a")
+    });
+    assert!(was_asked);
+    stage.is_cut_off = false;
+    stage.pass(130_000);
+    assert!(stage.fenced.is_empty() && !is_blamed(&stage));
 }
 
 #[test]

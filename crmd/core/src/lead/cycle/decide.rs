@@ -136,6 +136,7 @@ impl Lead<'_> {
         self.c.vanished.ban(&mut cib);
         self.c.admissions.stand_by(&mut cib);
         self.c.locks.mark(&mut cib);
+        self.c.unrecorded.mark(&mut cib);
         let cib = document::before_the_end_of_what_is_under_way(cib);
         let is_futile = self.local.facts.roster().is_last()
             || self

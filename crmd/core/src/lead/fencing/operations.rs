@@ -52,6 +52,8 @@ pub(crate) struct Operations {
     cannot_fence: bool,
     /// When the coordinator first had a quorum. Earlier coordinators gave no lease that began after that.
     quorum_since_ms: Option<u64>,
+    /// Since when it has had one without a break. Only for so long has it known whom the members hear.
+    listens_since_ms: Option<u64>,
 }
 
 /// What an operation reads, and where its entries and messages go.
@@ -302,6 +304,12 @@ impl Operations {
     /// Notes that the coordinator has a quorum.
     pub(crate) fn note_quorum(&mut self, now_ms: u64) {
         self.quorum_since_ms.get_or_insert(now_ms);
+        self.listens_since_ms.get_or_insert(now_ms);
+    }
+
+    /// Notes that it has none.
+    pub(crate) fn note_no_quorum(&mut self) {
+        self.listens_since_ms = None;
     }
 
     pub(crate) fn deadline(&self) -> Option<u64> {
@@ -587,8 +595,11 @@ impl Operations {
             return;
         };
         let look_ms = cx.roster.ms();
+        // A report from an earlier term keeps its date, because its target may have been heard since.
+        let confirmed = cx.proofs.evidence.confirmation_of(intent);
+        let at_ms = confirmed.map_or(look_ms, |report| report.at_ms);
         // The delay after a failure begins only when the result is committed.
-        let phase = Phase::after(outcome, look_ms, 0);
+        let phase = Phase::after(outcome, at_ms, 0);
         if let Some(report) = phase.report() {
             f.tried.clone_from(&report.tried);
             let late_ms = report.may_act_until_ms(cx.roster.settings.acknowledged_silence_ms);
@@ -620,7 +631,19 @@ impl Operations {
             Action::On => Weight::Believed(report.grade),
             _ => cx.proofs.weigh(&f.target, f.life_number, report),
         };
+        // An acknowledgement counts only with the silence right after it. Other members may have heard the target in a break.
+        let has_missed_silence = report.grade == Grade::AcknowledgedTrusted
+            && f.action.fences()
+            && self.listens_since_ms.map(|ms| ms.max(cx.roster.woke_ms)) > Some(report.at_ms);
         let result = match weight {
+            Weight::Open { .. } | Weight::Believed(Grade::AcknowledgedTrusted)
+                if has_missed_silence =>
+            {
+                Err(format!(
+                    "{} has accepted the command, but the coordinator lost its quorum before it could tell whether {} fell silent",
+                    report.device, f.target
+                ))
+            }
             Weight::Open { look_ms: next_ms } => return *look_ms = next_ms,
             Weight::Believed(grade) => Ok(grade),
             Weight::Refuted => Err(format!(

@@ -164,6 +164,12 @@ impl Devices {
         has(Kind::Access) && !has(Kind::Power) && !has(Kind::Message)
     }
 
+    /// Whether a level guards only access, gives it back by unfencing, and can be believed about both.
+    pub(super) fn verify_access(&self, level: &str) -> bool {
+        let unfences = |id| self.by_id.get(id).is_some_and(|d| d.provides_unfencing);
+        ids_in(level).any(unfences) && self.guard_only_access(level) && !self.is_delegated(level)
+    }
+
     /// Whether a device of this level is told to reboot a machine in one step.
     pub(super) fn cycle(&self, level: &str) -> bool {
         let mut devices = ids_in(level).filter_map(|id| self.by_id.get(id));

@@ -13,7 +13,6 @@ use super::lifecycle::{Phase, Report};
 use crate::{
     entry::Grade,
     ids::NodeName,
-    input::FenceOutcome,
     invariant::{Checked, ensure},
     message::Proof,
     v2::FenceOrder,
@@ -184,11 +183,9 @@ impl Evidence {
     }
 
     /// What a device has confirmed for an intent, likewise.
-    pub(crate) fn confirmation_of(&self, intent: &str) -> Option<FenceOutcome> {
+    pub(crate) fn confirmation_of(&self, intent: &str) -> Option<&Report> {
         let mut shots = self.0.values().filter(|shot| shot.intent == intent);
-        shots
-            .find_map(Shot::standing_report)
-            .map(Report::to_outcome)
+        shots.find_map(Shot::standing_report)
     }
 
     /// Notes how the last attempt against a node has ended.

@@ -2,7 +2,7 @@ use super::{
     Engine, Record,
     backoff::Backoff,
     devices::Devices,
-    evidence::{Evidence, Proofs, Weight},
+    evidence::{Evidence, Proofs, Verdict, Weight},
     lifecycle::{Phase, Report},
     own_orders::{OwnOrders, Sender, Why},
     watchdog::{self, Watchdog},
@@ -276,4 +276,32 @@ fn a_report_is_believed_after_a_silence_and_refuted_by_a_late_heartbeat() {
     scene.hear("c");
     assert_eq!(weigh(&scene, "b"), Weight::Believed(Grade::VerifiedOff));
     assert_eq!(weigh(&scene, "c"), Weight::Refuted);
+}
+
+#[test]
+fn a_report_that_its_target_has_outlived_stays_refuted_after_any_silence() {
+    for grade in [Grade::VerifiedOff, Grade::AcknowledgedTrusted] {
+        let mut scene = Scene::new("a", &["a", "b", "c"]);
+        let phase = Phase::after(confirmed(grade), 0, 0);
+        let report = phase.report().unwrap();
+        scene.now_ms = scene.settings.acknowledged_silence_ms;
+        scene.hear("b");
+        scene.now_ms += 1;
+        scene.hear("c");
+        scene.now_ms += 60_000;
+        let weigh = |node: &str| scene.proofs().weigh(&node.into(), 1, report);
+        assert_eq!(weigh("b"), Weight::Believed(grade));
+        assert_eq!(weigh("c"), Weight::Refuted);
+    }
+}
+
+#[test]
+fn a_shot_without_a_quorum_proves_nothing_once_its_target_has_outlived_it() {
+    let mut bench = Bench::new();
+    bench.fence("b", &confirmed(Grade::AcknowledgedTrusted));
+    let verdict = |bench: &Bench| bench.proofs().last_shot(&"b".into()).unwrap().verdict;
+    assert!(matches!(verdict(&bench), Verdict::Off { .. }));
+    bench.scene.now_ms += bench.scene.settings.acknowledged_silence_ms + 1;
+    bench.scene.hear("b");
+    assert!(matches!(verdict(&bench), Verdict::Unproven { .. }));
 }

@@ -9,9 +9,9 @@ use crate::{
     input::{ClientId, DeviceSays, FenceOutcome},
     level::Level,
     member::{
-        Local,
+        Facts, Local,
         fencing::{
-            Engine, Record, open_orders,
+            Engine, Record, lost_access, open_orders,
             own_orders::FenceRequest,
             reboots::{Look, Reboot},
             watchdog,
@@ -208,6 +208,8 @@ impl Local {
 
     /// Handles what the devices say about a node's power. Returns an event if they prove that the node is lost.
     pub(crate) fn power_said(&mut self, node: &NodeName, said: &[DeviceSays]) -> Option<Event> {
+        self.lost_access
+            .take_answers(&for_lost_access(&self.facts), node, said);
         if node == self.facts.me() {
             self.own_access_said(said);
             if !self.facts.devices.any_is(Kind::Access) {
@@ -221,8 +223,10 @@ impl Local {
         let (facts, out) = (&self.facts, &mut self.out);
         let (seen, wired) = (facts.for_power(), facts.for_wiring());
         let is_heard = seen.is_doubtful(node) == Some(false);
-        let may_lack_access =
-            |level: &str| facts.access().may_lack_access(&seen.proofs, node, level);
+        let may_lack_access = |level: &str| {
+            facts.access().may_lack_access(&seen.proofs, node, level)
+                || self.lost_access.excuses(&wired.roster, node, level)
+        };
         self.wiring
             .check_reports(&wired, node, said, is_heard, may_lack_access, out);
         let is_miswired = |level: &str| self.wiring.is_miswired(&wired, level, node);
@@ -246,6 +250,19 @@ impl Local {
         }
         self.note_down(node, Grade::VerifiedOff, &off.device);
         self.facts.membership.found_off(node)
+    }
+
+    /// Looks for members that have lost their access without the log's knowledge.
+    pub(crate) fn lost_access_step(&mut self) {
+        if !self.facts.devices.any_is(Kind::Access) {
+            self.lost_access = Default::default();
+            return;
+        }
+        let wired = self.facts.for_wiring();
+        let is_miswired =
+            |level: &str, node: &NodeName| self.wiring.is_miswired(&wired, level, node);
+        self.lost_access
+            .step(&for_lost_access(&self.facts), is_miswired, &mut self.out);
     }
 
     /// Blames the devices whose targets are up long after their reports.
@@ -429,5 +446,16 @@ impl Local {
             self.facts.pause_ends.set(&id, Some(ms));
         }
         self.out.reply(client, response);
+    }
+}
+
+fn for_lost_access(facts: &Facts) -> lost_access::Observed<'_> {
+    lost_access::Observed {
+        access: facts.access(),
+        proofs: facts.proofs(),
+        pauses: facts.pauses(),
+        policy: facts.fencing_policy(),
+        is_coordinating: facts.may_coordinate(),
+        is_parted: facts.parted_half().is_some(),
     }
 }

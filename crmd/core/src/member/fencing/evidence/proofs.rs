@@ -188,8 +188,9 @@ impl<'a> Proofs<'a> {
             Phase::Fired { deadline_ms: ms } | Phase::Failed { again_ms: ms, .. } => {
                 Verdict::Unproven { again_ms: *ms }
             }
-            Phase::Reported(Report { at_ms, .. }) => {
-                match shot.proof(node).filter(|_| !shot.is_refuted) {
+            Phase::Reported(report @ Report { at_ms, .. }) => {
+                let stands = !shot.is_refuted && !self.is_outlived(node, shot.life_number, report);
+                match shot.proof(node).filter(|_| stands) {
                     Some(proof) if proof.grade == Grade::VerifiedOff => Verdict::Off {
                         proof,
                         from_ms: *at_ms,

@@ -24,19 +24,22 @@ impl Proofs<'_> {
     pub(crate) fn weigh(&self, target: &NodeName, life_number: u64, report: &Report) -> Weight {
         let (roster, peers) = (&self.roster, self.roster.membership);
         let (ms, grade, since_ms) = (roster.ms(), report.grade, report.at_ms);
-        let newer = roster.identity_of(target);
-        if newer.is_some_and(|i| i.life.number > life_number && life_number > 0) {
+        if self.has_newer_life(target, life_number) {
             return Weight::Believed(match grade {
                 Grade::VerifiedOff => grade,
                 _ => Grade::NewLife,
             });
         }
+        if self.devices.has_cut_off(&report.device, grade) || broken::is(Breakage::ClaimIsProof) {
+            return Weight::Believed(grade);
+        }
+        // This comes before the silence, which may be long by now: a coordinator weighs nothing while it has no quorum.
+        if self.is_outlived(target, life_number, report) {
+            return Weight::Refuted;
+        }
         // Silence counts only while this node listened, and only a real word contradicts the device.
-        let (heard_ms, word_ms) = match target == roster.me() {
-            true => (ms, ms),
-            false => (peers.spoke_ms(target), roster.word_ms(target)),
-        };
-        let heard_ms = heard_ms.max(word_ms);
+        let word_ms = self.word_ms(target);
+        let heard_ms = peers.spoke_ms(target).max(word_ms);
         let silence_ms = roster.settings.acknowledged_silence_ms;
         let two_beats_ms = 2 * roster.settings.heartbeat_interval_ms;
         let may_speak = roster.is_present(target) || peers.is_lost_for_not_answering(target);
@@ -60,18 +63,34 @@ impl Proofs<'_> {
             true => silent_at_ms.max(ms + two_beats_ms / 8),
             false => silent_at_ms,
         };
-        if self.devices.has_cut_off(&report.device, grade)
-            || look_ms <= ms
-            || broken::is(Breakage::ClaimIsProof)
-        {
+        if look_ms <= ms {
             return Weight::Believed(grade);
         }
-        // A device that only accepts commands acts a little later: until then the target is still heard, and then it
-        // falls silent. If it was heard after that, the device did not end it, whatever silenced it later.
-        let spoke_late = word_ms > since_ms + silence_ms;
-        match spoke_late || is_heard_elsewhere && ms > since_ms + 2 * silence_ms {
+        match is_heard_elsewhere && ms > since_ms + 2 * silence_ms {
             true => Weight::Refuted,
             false => Weight::Open { look_ms },
+        }
+    }
+
+    /// Whether a life was heard so long after the report of its end that the report proves nothing. A device that only accepts commands
+    /// acts a little later. If the target was heard after that, the device did not end it, whatever silenced it later.
+    pub(super) fn is_outlived(&self, target: &NodeName, life_number: u64, report: &Report) -> bool {
+        report.grade.frees_resources()
+            && self.word_ms(target) > report.at_ms + self.roster.settings.acknowledged_silence_ms
+            && !self.has_newer_life(target, life_number)
+            && !self.devices.has_cut_off(&report.device, report.grade)
+    }
+
+    fn has_newer_life(&self, target: &NodeName, life_number: u64) -> bool {
+        let heard = self.roster.identity_of(target);
+        heard.is_some_and(|i| i.life.number > life_number && life_number > 0)
+    }
+
+    /// When a node, which may be this one, is last known to have been up.
+    fn word_ms(&self, node: &NodeName) -> u64 {
+        match node == self.roster.me() {
+            true => self.roster.ms(),
+            false => self.roster.word_ms(node),
         }
     }
 }
