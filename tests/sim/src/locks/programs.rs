@@ -86,6 +86,11 @@ impl World<'_> {
         let machine = self.locks.machines.get_mut(&node)?;
         // A device may have hit a new boot that had mounted nothing, and then given its access back.
         machine.is_shut_out &= !has_access || !machine.kernel.mounts().is_empty();
+        // A file system that was mounted meanwhile does not recover when the access is back. It has withdrawn.
+        if machine.is_shut_out && has_access {
+            let mounts = machine.kernel.mounts().into_iter();
+            machine.kernel.withdrawn.extend(mounts.map(|it| it.space));
+        }
         let may_write = has_access && !machine.is_shut_out;
         if self.locks.mounts
             && may_write
