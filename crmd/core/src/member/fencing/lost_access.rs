@@ -86,13 +86,17 @@ impl LostAccess {
                 && !is_miswired(level, node)
         });
         if !seen.may_ask() {
-            (self.situation, self.next_ms) = (None, None);
+            (self.situation, self.has_changed, self.next_ms) = (None, false, None);
             return;
         }
         let situation = seen.is_coordinating.then(|| seen.situation());
-        self.has_changed =
-            seen.is_coordinating && (self.has_changed || situation != self.situation);
-        self.situation = situation;
+        if situation != self.situation {
+            // An answer from before the change may be out of date: a person may have given the access back without a quorum.
+            self.denials
+                .values_mut()
+                .for_each(|d| d.is_confirmed = false);
+            (self.has_changed, self.situation) = (seen.is_coordinating, situation);
+        }
         let pause_ms = match self.has_changed || self.examines(roster) {
             true => Some(AGAIN_MS),
             false => seen.is_coordinating.then_some(settings.power_check_ms),
