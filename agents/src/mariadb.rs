@@ -8,6 +8,7 @@
 //! All decisions are pure functions in `rules`. The agent must never delete a data directory, nor change one that has another database.
 
 mod account;
+mod binary_log;
 mod demotion;
 mod directory;
 mod events;
@@ -16,6 +17,7 @@ mod instance;
 mod new_copy;
 mod options;
 mod peers;
+mod prepared;
 mod primary;
 mod promotion;
 mod relay;
@@ -68,7 +70,7 @@ pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
         "reload-agent" => Ok(OcfCode::Success),
         "validate-all" => {
             call.time(hang::TIMEOUT)?;
-            Settings::of(call)?.validate().map(done)
+            Settings::of(call)?.validate(call).map(done)
         }
         new_copy::ACTION => new_copy::work(call).map(done),
         transfer::ACTION => transfer::serve(call).map(done),

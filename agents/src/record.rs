@@ -47,6 +47,8 @@ pub(crate) struct Record {
     pub(crate) acknowledgers: Nodes,
     /// MariaDB's position, which a copy must have reached before it is promoted.
     pub(crate) gtid: String,
+    /// An earlier `server_id` in the binary log of MariaDB's primary, or 0. It vanishes from that log only if the log is reset.
+    pub(crate) mark: u32,
 }
 
 impl Record {
@@ -144,6 +146,7 @@ impl fmt::Display for Record {
                 format!(" acknowledgers={acknowledgers}"),
             ),
             (!self.gtid.is_empty(), format!(" gtid={}", self.gtid)),
+            (self.mark != 0, format!(" mark={}", self.mark)),
         ];
         let mut present = optional.iter().filter(|(is_present, _)| *is_present);
         present.try_for_each(|(_, field)| f.write_str(field))
@@ -187,6 +190,7 @@ impl FromStr for Record {
             restart: field(text, "restart").unwrap_or_default(),
             acknowledgers: nodes(field(text, "acknowledgers").unwrap_or_default()),
             gtid: field(text, "gtid").unwrap_or_default(),
+            mark: field(text, "mark").unwrap_or(0),
         })
     }
 }
@@ -218,6 +222,7 @@ pub(crate) mod tests {
             restart: "9/0/8/3c/70".to_owned(),
             acknowledgers: nodes("b c d"),
             gtid: "0-7-10,1-7-2".to_owned(),
+            mark: 6,
             ..record()
         };
         for record in [record(), Record::chosen("a", None, 3), sealed] {

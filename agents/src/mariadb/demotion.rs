@@ -128,6 +128,9 @@ impl Instance<'_> {
         else {
             return Ok(());
         };
+        if self.disown_reset_log(&record)?.is_some() {
+            return Ok(());
+        }
         let confirmed = peers::reaching(&self.peers(&record.standbys)?, &position, HANDOVER);
         if confirmed.is_empty() {
             return Ok(());

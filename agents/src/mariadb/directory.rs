@@ -5,7 +5,7 @@ use crate::{record::Record, selinux};
 use serde::{Deserialize, Serialize};
 use std::{
     fs,
-    io::{self, Write as _},
+    io::{self, Read as _, Seek as _, SeekFrom, Write as _},
     os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, lchown},
     path::{Path, PathBuf},
 };
@@ -37,6 +37,8 @@ pub(super) struct Notes {
     pub(super) copied_at: Option<String>,
     /// Why the copy cannot follow a primary any more.
     pub(super) divergence: Option<String>,
+    /// The copy has been a primary with a filter on its binary log, since the other copies were last replaced.
+    pub(super) has_filtered: bool,
     /// The events that the last primary had disabled.
     pub(super) disabled_events: Vec<(String, String)>,
 }
@@ -178,6 +180,18 @@ impl<'s> Directory<'s> {
     pub(super) fn text(self, name: &str) -> io::Result<String> {
         let bytes = self.settings.owner.read(&self.path.join(name))?;
         Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    /// The bytes of a file in the directory, from an offset to its end.
+    pub(super) fn bytes_from(self, name: &str, offset: u64) -> io::Result<Vec<u8>> {
+        self.settings.owner.run(|| {
+            let (mut options, mut bytes) = (fs::OpenOptions::new(), Vec::new());
+            let options = options.read(true).custom_flags(nix::libc::O_NONBLOCK);
+            let mut file = options.open(self.path.join(name))?;
+            let length = file.metadata()?.len().saturating_sub(offset);
+            file.seek(SeekFrom::Start(offset))?;
+            file.take(length).read_to_end(&mut bytes).map(|_| bytes)
+        })
     }
 
     /// The names of the relay log's files, from the oldest to the newest.

@@ -15,7 +15,7 @@ const FILTERS: &str = "Do_DB Ignore_DB Do_Table Ignore_Table Wild_Do_Table Wild_
 
 /// None of these waits for the binary log's lock, which commits hold while they wait for a replica.
 const VARIABLES: &str = "SELECT @@global.server_id AS server_id, @@global.read_only AS read_only, @@gtid_slave_pos AS applied, \
-                         @@gtid_binlog_pos AS position, @@gtid_binlog_state AS history";
+                         @@gtid_binlog_pos AS position, @@gtid_binlog_state AS history, @@slave_skip_errors AS skipped_errors";
 
 #[derive(Clone, Debug)]
 pub(super) struct Facts {
@@ -63,7 +63,7 @@ impl Facts {
             position: Position::read(variables.text("position")),
             history: History::read(variables.text("history")),
             applied: Position::read(variables.text("applied")),
-            link: link.as_ref().map(Link::of),
+            link: link.map(|it| Link::of(&it, variables.text("skipped_errors"))),
         })
     }
 
@@ -77,7 +77,7 @@ impl Facts {
 }
 
 impl Link {
-    fn of(row: &Row) -> Self {
+    fn of(row: &Row, skipped_errors: &str) -> Self {
         let is_applying = row.text("Slave_SQL_Running") == "Yes";
         let received = Position::read(row.text("Gtid_IO_Pos"));
         let is_known = row.text("Using_Gtid") != "No" && (is_applying || !received.is_empty());
@@ -98,9 +98,10 @@ impl Link {
                     .saturating_sub(row.number("Relay_Log_Pos")),
             },
             delay_s: row.number("Seconds_Behind_Master"),
-            is_filtered: FILTERS
-                .split_whitespace()
-                .any(|it| !row.text(&format!("Replicate_{it}")).is_empty()),
+            is_filtered: !["", "OFF"].contains(&skipped_errors)
+                || FILTERS
+                    .split_whitespace()
+                    .any(|it| !row.text(&format!("Replicate_{it}")).is_empty()),
             is_refused_as_diverged: row.number::<u32>("Last_IO_Errno") == CANNOT_CONTINUE,
             receiving_error: row.text("Last_IO_Error").to_owned(),
             applying_error: row.text("Last_SQL_Error").to_owned(),

@@ -110,7 +110,7 @@ impl<'c> Instance<'c> {
     /// A start succeeds even if the copy cannot run yet. The instance then gets a new copy in the background, or says what it needs.
     pub(super) fn start(&mut self) -> Result<(), Failure> {
         if self.server().is_none() {
-            self.settings.validate()?;
+            self.settings.validate(self.call)?;
             self.forget_server();
         }
         self.state.is_started = true;
@@ -363,7 +363,7 @@ impl<'c> Instance<'c> {
             ])?;
             self.directory().note(|it| it.copied_at = None)?;
         }
-        Ok(())
+        Ok(server::restore_limits(self.session()?)?)
     }
 
     /// The server that the agent has started, while it runs.
@@ -394,6 +394,12 @@ impl<'c> Instance<'c> {
     pub(super) fn session(&mut self) -> Result<&mut Session, String> {
         let session = self.session.as_mut();
         session.ok_or_else(|| "MariaDB does not answer".to_owned())
+    }
+
+    /// Another connection, for a statement that may be given up, or that changes its session.
+    pub(super) fn spare_session(&self, until: Instant) -> Result<Session, String> {
+        let server = self.server().ok_or("MariaDB has ended")?;
+        Ok(server.session(&self.settings, until)?)
     }
 
     pub(super) fn run(&mut self, statements: &[&str]) -> Result<(), String> {

@@ -7,9 +7,9 @@ use super::{
     options::Options,
     server::{self, Server},
     settings::{BACKUP, Settings, UNPACK, option},
-    sql::{Session, literal},
+    sql::Session,
     state::{Setback, State},
-    transfer::Download,
+    transfer::{self, Download},
 };
 use crate::{
     call::{Call, Failure},
@@ -168,8 +168,10 @@ fn replace(settings: &Settings, new: &Path, job: &mut Job, job_file: &Path) -> R
     let directory = Directory::at(settings, new);
     directory.discard()?;
     directory.create(0o700)?;
-    download(settings, new, job, job_file)?;
-    let mut prepare = settings.command(&settings.tool(BACKUP)?);
+    let download = download(settings, new, job, job_file)?;
+    let position = position_of(directory, download, settings, job)?;
+    // For this step, the program reads only the option file that it has put into the backup.
+    let mut prepare = settings.owner.command(&settings.tool(BACKUP)?);
     prepare.arg("--prepare").arg(option("target-dir", new));
     let prepared = settings.owner.output(&mut prepare, in_seconds(DAYS_S));
     prepared.map_err(|why| {
@@ -178,11 +180,6 @@ fn replace(settings: &Settings, new: &Path, job: &mut Job, job_file: &Path) -> R
             last_words(&String::from(why))
         )
     })?;
-    let info = POSITION_FILES
-        .iter()
-        .find_map(|name| directory.text(name).ok());
-    let info = info.ok_or("the copy does not say at which position it was made")?;
-    let position = position_of(&info, settings, job)?;
     directory.note(|notes| {
         notes.record.clone_from(&job.record);
         notes.copied_at = Some(position);
@@ -197,42 +194,31 @@ fn replace(settings: &Settings, new: &Path, job: &mut Job, job_file: &Path) -> R
 
 /// Asks the primary for the GTID position of the place in its binary log that a backup names. The backup's own GTID position is wrong if
 /// the primary has had another `server_id` at its last commit.
-fn position_of(info: &str, settings: &Settings, job: &Job) -> Result<String, String> {
-    let (record, mut words) = (
-        job.record.parse::<Record>().unwrap_or_default(),
-        info.split_whitespace(),
-    );
-    let (file, offset) = (
-        words.next().unwrap_or_default(),
-        words.next().unwrap_or_default(),
-    );
-    let query = format!(
-        "SELECT position FROM (SELECT BINLOG_GTID_POS({}, {}) AS position) AS backup WHERE position IS NOT NULL AND @@global.server_id = {}",
-        literal(file),
-        literal(offset),
-        literal(&record.history)
-    );
-    let until = in_seconds(600);
-    let session = Session::remote(
-        (&job.host, record.port),
-        account::USER,
-        &settings.password,
-        until,
-    );
-    let rows = session.and_then(|mut it| it.rows(&query, until));
-    let mut rows = rows.map_err(|why| {
-        format!(
-            "cannot ask the primary for the copy's position: {}",
-            String::from(why)
-        )
-    })?;
-    let row = rows
-        .pop()
-        .ok_or_else(|| format!("the primary no longer has the binary log {file}"))?;
-    Ok(row.text("position").to_owned())
+fn position_of(
+    copy: Directory,
+    download: Download,
+    settings: &Settings,
+    job: &Job,
+) -> Result<String, String> {
+    let info = POSITION_FILES.iter().find_map(|name| copy.text(name).ok());
+    let info = info.ok_or("the copy does not say at which position it was made")?;
+    let record = job.record.parse::<Record>().unwrap_or_default();
+    let place = format!("{} {info}", record.history);
+    // The agent of release 0.7.0 does not answer, so its server is asked.
+    let position = download.ask_position(&place).unwrap_or_else(|_| {
+        let (primary, until) = ((&*job.host, record.port), in_seconds(transfer::POSITION_S));
+        let mut session = Session::remote(primary, account::USER, &settings.password, until)?;
+        transfer::position_at(&mut session, &place)
+    });
+    position.map_err(|why| format!("cannot ask the primary for the copy's position: {why}"))
 }
 
-fn download(settings: &Settings, new: &Path, job: &mut Job, job_file: &Path) -> Result<(), String> {
+fn download(
+    settings: &Settings,
+    new: &Path,
+    job: &mut Job,
+    job_file: &Path,
+) -> Result<Download, String> {
     let mut download = Download::begin(&job.host, settings)?;
     let expected = download.expected_bytes;
     if Directory::of(settings)
@@ -267,7 +253,7 @@ fn download(settings: &Settings, new: &Path, job: &mut Job, job_file: &Path) -> 
         .wait_with_output()
         .map_err(|error| error.to_string())?;
     match output.status.success() && download.is_complete {
-        true => Ok(()),
+        true => Ok(download),
         false => Err(format!(
             "mbstream cannot unpack the copy: {}",
             last_words(&String::from_utf8_lossy(&output.stderr))

@@ -4,7 +4,8 @@ use super::{
     account,
     facts::Facts,
     instance::Instance,
-    rules::{advice::Hints, gtid::Position},
+    prepared,
+    rules::{advice::Hints, gtid::Position, prepared::Xids},
     sql::Session,
 };
 use crate::{
@@ -49,6 +50,13 @@ impl Peer {
             }
             thread::sleep(MOMENT);
         }
+    }
+
+    /// Returns the prepared XA transactions, and what the server says after it has listed them.
+    pub(super) fn prepared(&self, patience: Duration) -> Result<(Xids, Facts), Mishap> {
+        let ((_, mut session), until) = (self.connect(patience)?, Instant::now() + patience);
+        let xids = prepared::list(&mut session, until)?;
+        Ok((xids, Facts::ask(&mut session, until)?))
     }
 
     /// Tries the node's links in turn.

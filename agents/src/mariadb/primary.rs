@@ -38,6 +38,19 @@ impl Instance<'_> {
         let Some(mut record) = self.own_record(facts)? else {
             return self.publish(NEVER, Report::of(State::Primary), Hints::default());
         };
+        if let Some(server_id) = self.disown_reset_log(&record)? {
+            self.open(server_id)?;
+            let (facts, record) = (self.facts()?, self.record()?.unwrap_or_default());
+            return self.report(&facts, &record, None);
+        }
+        if record.mark == 0 {
+            match self.mark_log(&record) {
+                Ok(marked) => record = marked,
+                Err(text) => eprintln!("cannot mark the binary log: {text}"),
+            }
+        }
+        self.learn_filters()
+            .unwrap_or_else(|text| eprintln!("cannot ask for the binary log's filters: {text}"));
         let mut problem = None;
         for _ in 0..MOST_STEPS {
             match self.step(&record, &mut problem) {
@@ -92,12 +105,26 @@ impl Instance<'_> {
                 "run SET GLOBAL rpl_semi_sync_slave_enabled=OFF on that replica, and restart its replication",
             ));
         }
+        let filters = self.leading().filters.clone();
+        let filter = filters.iter().flatten().next();
+        if let Some(name) = filter {
+            let (service, me) = (self.cluster()?.service(), self.me()?);
+            *problem = Some(Advice::new(
+                format!(
+                    "The option {name} keeps writes to {service} on {me} from the replicas, so no other node could take over"
+                ),
+                format!(
+                    "remove the option on every node, so that the replicas get new copies after: systole service cleanup {service} && systole service restart {service}"
+                ),
+            ));
+        }
         let departed = self.departed(record)?;
         let look = Look {
             record,
             commits_wait: counters.get("status") == 1,
             // `KILL QUERY` lets a waiting commit succeed without an acknowledgement.
             is_in_doubt: has_stranger
+                || filter.is_some()
                 || self.leading().unacknowledged != Some(counters.get("no_tx")),
             is_deserted: counters.get("clients") == 0 || self.is_overdue(record, &counters)?,
             departed: &departed,
@@ -125,7 +152,9 @@ impl Instance<'_> {
                 self.run(&["SET GLOBAL rpl_semi_sync_master_enabled=1"])?;
                 return Ok(Some(record.clone()));
             }
-            Some(Step::Confirm) if has_stranger => return Ok(None),
+            Some(Step::Confirm) if has_stranger || filter.is_some() || filters.is_none() => {
+                return Ok(None);
+            }
             Some(Step::Confirm) => {
                 // The count is older than the position, so any commit that later passes the replicas changes the count.
                 self.leading().unacknowledged = Some(counters.get("no_tx"));
@@ -322,7 +351,7 @@ impl Instance<'_> {
         self.directory().note(|it| it.disabled_events = disabled)
     }
 
-    fn leading(&mut self) -> &mut Leading {
+    pub(super) fn leading(&mut self) -> &mut Leading {
         self.state.run.leading.get_or_insert_default()
     }
 }

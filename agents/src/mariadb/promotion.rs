@@ -63,7 +63,11 @@ impl Instance<'_> {
                 "{me} is a remote node, which cannot record a promotion"
             ));
         }
-        let record = self.record()?.filter(|it| it.holds(&me));
+        let last = self.directory().notes().and_then(|it| it.record());
+        let is_related = |record: &Record| {
+            record.primary == me || last.iter().any(|it| succession::continues(it, record))
+        };
+        let record = self.record()?.filter(|it| it.holds(&me) && is_related(it));
         let record = record.ok_or_else(|| explain(&me, &Obstacle::NotCurrent))?;
         self.await_server(&record)?;
         if self.is_primary() {
@@ -195,8 +199,8 @@ impl Instance<'_> {
 
     /// Makes this node the primary of the record, and returns the new record.
     pub(super) fn claim(&mut self, old: &Record, server_id: u32) -> Result<Record, String> {
-        let last = self.directory().notes().and_then(|it| it.record());
-        let known = [old.system, last.map_or(0, |it| it.system)];
+        let (notes, facts) = (self.directory().notes().unwrap_or_default(), self.facts()?);
+        let known = [old.system, notes.record().map_or(0, |it| it.system)];
         let new = Primary {
             system: known
                 .into_iter()
@@ -207,16 +211,18 @@ impl Instance<'_> {
                 .and_then(|it| it.port())
                 .ok_or("MariaDB has ended")?,
             server_id,
-            position: self.facts()?.position,
-            has_unlogged_changes: self.directory().has_had_other_server()?,
+            position: facts.position,
+            history: facts.history,
+            has_unlogged_changes: notes.has_filtered || self.directory().has_had_other_server()?,
         };
         let record = succession::claim(&self.me()?, old, new).at(wall_ms());
         self.write(&record)?;
+        self.directory().note(|it| it.has_filtered = false)?;
         self.directory().forget_other_servers().map(|()| record)
     }
 
     /// Lets clients write.
-    fn open(&mut self, server_id: u32) -> Result<(), String> {
+    pub(super) fn open(&mut self, server_id: u32) -> Result<(), String> {
         self.directory().note(|it| it.divergence = None)?;
         self.state.run.leading = Some(Leading::default());
         self.state.save()?;

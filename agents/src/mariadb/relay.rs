@@ -8,7 +8,7 @@ use super::{
     facts::{Facts, Link},
     instance::Instance,
     peers::Answer,
-    rules::relay::Scan,
+    rules::relay::{self, FIRST_EVENT, Scan},
     server,
     sql::literal,
 };
@@ -26,6 +26,7 @@ pub(super) enum Drained {
 }
 
 pub(super) const OWN_WRITES: &str = "somebody has written to this copy while it was a replica";
+pub(super) const RESET_LOG: &str = "somebody has reset the binary log of this copy";
 pub(super) const SKIPPED_WRITES: &str = "somebody has made this copy skip writes of the primary";
 
 impl Instance<'_> {
@@ -82,9 +83,12 @@ impl Instance<'_> {
             Scan::after(self.facts()?.applied),
             self.call.after_percent(80),
         );
+        self.session()?.admit_largest_events(until)?;
         for file in self.directory().relay_files()? {
+            let mut last = None;
             let query = format!("SHOW RELAYLOG EVENTS IN {}", literal(&file));
             let read = self.session()?.each_row(&query, until, |row| {
+                last = Some(row.number("Pos"));
                 scan.event(
                     &file,
                     row.number("Pos"),
@@ -94,7 +98,16 @@ impl Instance<'_> {
             });
             match read {
                 Ok(()) => {}
-                Err(Mishap::Failed(text)) if text.contains("EVENTS") => scan.damage(),
+                Err(Mishap::Failed(text)) if text.contains("EVENTS") => {
+                    let rest = self
+                        .directory()
+                        .bytes_from(&file, last.unwrap_or(FIRST_EVENT));
+                    if !rest.is_ok_and(|it| relay::is_torn(&it, last.is_some())) {
+                        let why = format!("its server cannot read the relay log {file}: {text}");
+                        return Ok(Some(Drained::Diverged(why)));
+                    }
+                    scan.damage();
+                }
                 Err(mishap) => return Err(format!("cannot read {file}: {}", String::from(mishap))),
             }
         }

@@ -6,7 +6,7 @@ use super::{
     instance::{Found, Instance},
     new_copy,
     peers::Answer,
-    relay::{Drained, OWN_WRITES, SKIPPED_WRITES},
+    relay::{Drained, OWN_WRITES, RESET_LOG, SKIPPED_WRITES},
     rules::{
         acknowledgers::{JOINING_BACKLOG, LARGEST_BACKLOG},
         advice::{self, Hints, Recency},
@@ -223,8 +223,14 @@ impl Instance<'_> {
         if link.is_some_and(|it| it.is_filtered) {
             return self.diverge(SKIPPED_WRITES);
         }
+        if link.is_some() && facts.position.is_empty() && !facts.applied.is_empty() {
+            return self.diverge(RESET_LOG);
+        }
         if self.is_connected(record, facts)? {
             if may_act {
+                if let Some(why) = self.compare_prepared(record, PATIENCE)? {
+                    return self.diverge(&why);
+                }
                 self.tend_connection(record, facts)?;
             }
             let state = match (
@@ -331,7 +337,8 @@ impl Instance<'_> {
         } else {
             JOINING_BACKLOG
         };
-        let acknowledges = received + limit >= primary.facts.position.count();
+        let is_sound = connection.acknowledges || self.agrees_on_prepared(record);
+        let acknowledges = is_sound && received + limit >= primary.facts.position.count();
         if acknowledges != connection.acknowledges {
             self.state.run.connection = None;
             self.run(&["STOP SLAVE IO_THREAD"])?;
@@ -354,15 +361,33 @@ impl Instance<'_> {
                 return self.disconnected(record, &why, Some(next));
             }
         };
-        let own = self.facts()?.position;
+        let Facts {
+            position: own,
+            history,
+            ..
+        } = self.facts()?;
+        let (me, last) = (
+            self.me()?,
+            self.directory().notes().and_then(|it| it.record()),
+        );
+        if last.is_some_and(|it| it.primary == me && succession::has_lost_mark(&it, &history)) {
+            return self.diverge(RESET_LOG);
+        }
+        if succession::has_lost_mark(record, &primary.facts.history) {
+            return self.diverge("somebody has reset the primary's binary log");
+        }
         if !primary.facts.history.contains(&own) {
             return self.diverge(&format!(
                 "the primary's log does not continue from the GTID {own}"
             ));
         }
+        if let Some(why) = self.compare_prepared(record, PATIENCE)? {
+            return self.diverge(&why);
+        }
         self.directory().note(|it| it.record = record.to_string())?;
         let is_near = own.count() + JOINING_BACKLOG >= primary.facts.position.count();
-        let acknowledges = is_near && !self.is_on_remote_node()?;
+        let acknowledges =
+            is_near && self.agrees_on_prepared(record) && !self.is_on_remote_node()?;
         self.announce_connection(record, acknowledges)?;
         self.connect(&primary, acknowledges)?;
         Ok(Report::of(State::CatchingUp))
@@ -617,6 +642,9 @@ impl Instance<'_> {
             )),
             None => advice::without_primary(&service, record, &present),
         };
+        if let (Some(problem), Drained::Diverged(why)) = (&mut report.problem, &drained) {
+            problem.what = format!("{}. The copy on {me} cannot be used: {why}", problem.what);
+        }
         self.publish(score, report, own)
     }
 }

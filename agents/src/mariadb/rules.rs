@@ -3,6 +3,7 @@
 pub(super) mod acknowledgers;
 pub(super) mod advice;
 pub(super) mod gtid;
+pub(super) mod prepared;
 pub(super) mod relay;
 pub(super) mod succession;
 pub(super) mod support;

@@ -4,7 +4,7 @@ use super::{
     directory::{Directory, RELAY_LOG, SOURCE_FILE},
     options::Options,
     settings::{Settings, option},
-    sql::Session,
+    sql::{LARGEST_PACKET_BYTES, Session},
 };
 use crate::{
     programs::{self, Mishap, in_seconds},
@@ -55,6 +55,7 @@ const FIXED: &[&str] = &[
     "--max-connect-errors=4294967295",
     "--log-slave-updates",
     "--gtid-strict-mode",
+    "--slave-skip-errors=OFF",
     "--rpl-semi-sync-master-enabled=0",
     "--rpl-semi-sync-slave-enabled=0",
     "--rpl-semi-sync-slave-kill-conn-timeout=1",
@@ -128,6 +129,26 @@ impl Server {
     }
 }
 
+/// Sets what a server needs in either role, also if it has been running since before the agent was upgraded.
+///
+/// A replica must take the largest event that a primary can send. From MariaDB 11.4 on, a binary log does not expire until so many
+/// replicas have read it, and nobody reads that of a replica or of a lone primary.
+pub(super) fn restore_limits(session: &mut Session) -> Result<(), Mishap> {
+    let (packet, purge) = (
+        format!("@@global.slave_max_allowed_packet = {LARGEST_PACKET_BYTES}"),
+        "@@global.slave_connections_needed_for_purge = 0",
+    );
+    let query = format!("SELECT {packet} /*M!110400 AND {purge} */ AS is_set");
+    let rows = session.rows(&query, in_seconds(2))?;
+    match rows.iter().all(|it| it.text("is_set") == "1") {
+        true => Ok(()),
+        false => session.run(
+            &[&format!("SET {packet} /*M!110400 , {purge} */")],
+            in_seconds(2),
+        ),
+    }
+}
+
 /// Every server locks Aria's control file, however it was started.
 fn lock_holder(settings: &Settings) -> Option<Process> {
     let holder = settings.owner.run(|| {
@@ -197,7 +218,8 @@ pub(super) fn launch(settings: &Settings, me: &str, truncates: bool) -> Result<P
             if truncates { "SLAVE" } else { "MASTER" }
         ),
     ]);
-    if !options.has("log-bin") {
+    // With any other spelling, existing copies have this log, and would lose their position with another.
+    if !options.has_plainly("log-bin") {
         command.arg("--log-bin=systole-bin");
     }
     if options.value("bind-address").is_some_and(is_loopback) {

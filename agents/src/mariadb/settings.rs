@@ -1,6 +1,6 @@
 //! The agent's parameters.
 
-use super::{ADOPTS, PASSWORD, options::Options, rules::support};
+use super::{ADOPTS, PASSWORD, directory::Directory, options::Options, rules::support};
 use crate::{
     call::{Call, Failure},
     programs::{Owner, in_seconds},
@@ -89,13 +89,15 @@ impl Settings {
         })
     }
 
-    pub(super) fn validate(&self) -> Result<(), Failure> {
+    pub(super) fn validate(&self, call: &Call) -> Result<(), Failure> {
         if !PASSWORD_LENGTHS.contains(&self.password.len()) {
             let (least, most) = PASSWORD_LENGTHS.into_inner();
             let text = format!("the parameter {PASSWORD} must have {least} to {most} characters");
             return Err(Failure::new(OcfCode::ErrConfigured, text));
         }
-        let checked = self.release().and_then(|_| self.check_node());
+        let last = Directory::of(self).notes().and_then(|it| it.record());
+        let was_primary = last.is_some_and(|it| Some(&*it.primary) == call.meta("on_node"));
+        let checked = self.release().and_then(|_| self.check_node(was_primary));
         checked.map_err(|text| Failure::new(OcfCode::ErrInstalled, text))
     }
 
@@ -107,8 +109,13 @@ impl Settings {
     }
 
     /// Fails if the server's configuration, or a missing program, keeps the agent from working on this node.
-    pub(super) fn check_node(&self) -> Result<(), String> {
-        support::check(&Options::read(self)?, &self.datadir)?;
+    /// A filter does not bar the last primary, which may be the only copy with all writes. No replica of such a primary counts.
+    pub(super) fn check_node(&self, was_primary: bool) -> Result<(), String> {
+        let options = Options::read(self)?;
+        support::check(&options, &self.datadir)?;
+        if !was_primary {
+            support::check_filters(&options)?;
+        }
         self.tool(BACKUP)?;
         self.tool(UNPACK)?;
         let device = |path: &Path| fs::metadata(path).ok().map(|about| about.dev());

@@ -17,7 +17,7 @@ const PREPARATION: [&str; 2] = [
 ];
 
 /// The largest packet that MariaDB can send. An event of the relay log may be that large.
-const LARGEST_PACKET_BYTES: usize = 1 << 30;
+pub(super) const LARGEST_PACKET_BYTES: usize = 1 << 30;
 
 pub(super) struct Session {
     /// It is `None` after a statement was given up, because its answer might still arrive.
@@ -92,6 +92,22 @@ impl Session {
                 Err(mishap)
             }
         }
+    }
+
+    /// Lets a local session read every event of the server's logs. A session gets its limit from the server's default when it begins, and
+    /// cannot change it. So the default is raised for a moment, and the session begins anew.
+    pub(super) fn admit_largest_events(&mut self, until: Instant) -> Result<(), Mishap> {
+        let set = |bytes: &str| format!("SET GLOBAL max_allowed_packet={bytes}");
+        let rows = self.rows("SELECT @@global.max_allowed_packet AS bytes", until)?;
+        let usual = rows.first().map_or("DEFAULT", |it| it.text("bytes"));
+        self.run(&[&set(&LARGEST_PACKET_BYTES.to_string())], until)?;
+        let connection = self.connection.as_mut().ok_or(Mishap::Late)?;
+        let reset = within(&self.runtime, until, connection.reset());
+        if reset == Err(Mishap::Late) {
+            self.connection = None;
+        }
+        self.run(&[&set(usual)], until)?;
+        self.run(&PREPARATION, until).and(reset.map(drop))
     }
 
     /// Runs statements in turn, until one fails.

@@ -1,6 +1,6 @@
 //! What the agent remembers from one operation to the next, until the node boots.
 
-use super::rules::{acknowledgers::Wait, gtid::Position};
+use super::rules::{acknowledgers::Wait, gtid::Position, prepared::Differences};
 use crate::{listening::Addresses, record::Nodes, scratch::Remembered};
 use process::remains::Process;
 use serde::{Deserialize, Serialize};
@@ -48,6 +48,8 @@ pub(super) struct Run {
     pub(super) leading: Option<Leading>,
     /// It is present while the server receives from a primary.
     pub(super) connection: Option<Connection>,
+    /// The `server_id` of the last primary with which the prepared XA transactions were compared, and what is left of the differences.
+    pub(super) prepared: Option<(String, Differences)>,
     /// The end of the relay log that the server is replaying after a restart.
     pub(super) replay_end: Option<Position>,
 }
@@ -58,6 +60,8 @@ pub(super) struct Leading {
     /// The server's count of commits without an acknowledgement, as it was before the standbys were recorded.
     pub(super) unacknowledged: Option<u64>,
     pub(super) wait: Option<Wait>,
+    /// The options by which the server leaves writes out of its binary log, once the server has told them.
+    pub(super) filters: Option<Vec<String>>,
     /// The acknowledgers that have no report, the record's serial at which that was first seen, and when.
     pub(super) absent: Option<(Nodes, u64, u64)>,
 }

@@ -82,7 +82,7 @@ fn fill(survey: &mut Survey, parameters: &BTreeMap<String, String>) -> Result<()
     survey.last_record = last.map(|it| (it.serial, it.primary));
     let server = Server::find(&settings, None);
     survey.is_running = server.is_some();
-    settings.check_node()?;
+    settings.check_node(false)?;
     let Some(server) = server else {
         return Ok(());
     };

@@ -2,14 +2,17 @@
 //!
 //! The primary listens only while a node asks for a copy. Each side first proves that it knows the replication password. Then the
 //! primary sends the expected size, and the backup in chunks that each begin with their length. After an empty chunk, one more says
-//! why the backup has failed, and is empty if it has not. Like the replication, the stream is not encrypted.
+//! why the backup has failed, and is empty if it has not. Then the replica names the backup's place in the binary log, and gets a chunk
+//! with its GTID position and one with the failure. Like the replication, the stream is not encrypted.
 
 use super::{
     account,
     directory::Directory,
     new_copy::last_words,
+    options::Options,
     server::Server,
     settings::{BACKUP, Settings, option},
+    sql::{Session, literal},
 };
 use crate::{
     call::{Call, Failure},
@@ -35,6 +38,11 @@ pub(super) const ACTION: &str = "send-copies";
 const LISTENING_S: u64 = 10;
 const HANDSHAKE: Duration = Duration::from_secs(2);
 const CHUNK_BYTES: usize = 1 << 20;
+/// The time for finding a position, for which the server reads a file of its binary log.
+pub(super) const POSITION_S: u64 = 600;
+
+/// The server's options that suit it to its machine, and that the backup needs for the same reasons.
+const MACHINE_OPTIONS: [&str; 3] = ["tmpdir", "open-files-limit", "innodb-use-native-aio"];
 
 type Nonce = [u8; 32];
 
@@ -137,13 +145,55 @@ fn send(stream: &mut TcpStream, settings: &Settings) -> io::Result<()> {
     stream.write_all(&Directory::of(settings).backup_bytes().to_be_bytes())?;
     let outcome = back_up(stream, settings);
     write_chunk(stream, &[])?;
-    write_chunk(stream, outcome.err().unwrap_or_default().as_bytes())
+    write_chunk(stream, outcome.err().unwrap_or_default().as_bytes())?;
+    stream.set_read_timeout(Some(Duration::from_secs(POSITION_S)))?;
+    let place = read_chunk(stream)?;
+    let position = find_position(settings, &String::from_utf8_lossy(&place));
+    write_chunk(stream, position.as_deref().unwrap_or_default().as_bytes())?;
+    write_chunk(stream, position.err().unwrap_or_default().as_bytes())
+}
+
+/// Only an administrator's session can read past a large event, so the replica cannot ask the server itself.
+fn find_position(settings: &Settings, place: &str) -> Result<String, String> {
+    let server = Server::find(settings, None).ok_or("the primary's server has ended")?;
+    let until = in_seconds(POSITION_S);
+    let mut session = server.session(settings, until)?;
+    session.admit_largest_events(until)?;
+    position_at(&mut session, place)
+}
+
+/// The GTID position at a place, whose first words are the primary's `server_id`, a file of its binary log, and an offset.
+pub(super) fn position_at(session: &mut Session, place: &str) -> Result<String, String> {
+    let mut words = place.split_whitespace().map(literal);
+    let [server_id, file, offset] = [(); 3].map(|()| words.next().unwrap_or_else(|| literal("")));
+    let query = format!(
+        "SELECT position FROM (SELECT BINLOG_GTID_POS({file}, {offset}) AS position) AS backup \
+         WHERE position IS NOT NULL AND @@global.server_id = {server_id}"
+    );
+    let row = session.rows(&query, in_seconds(POSITION_S))?.pop();
+    let row = row.ok_or_else(|| format!("it no longer has the binary log {file}"))?;
+    Ok(row.text("position").to_owned())
 }
 
 fn back_up(stream: &mut TcpStream, settings: &Settings) -> Result<(), String> {
     let server = Server::find(settings, None).ok_or("the primary's server has ended")?;
-    let mut backup = settings.command(&settings.tool(BACKUP)?);
-    backup.args(["--backup", "--stream=xbstream", "--user", account::USER]);
+    let (options, mut backup) = (
+        Options::read(settings)?,
+        settings.owner.command(&settings.tool(BACKUP)?),
+    );
+    // The option files have the choices of the site's own backups and clients. The program asks the server about the data's layout.
+    backup.args([
+        "--no-defaults",
+        "--backup",
+        "--stream=xbstream",
+        "--user",
+        account::USER,
+    ]);
+    backup.args(
+        MACHINE_OPTIONS
+            .iter()
+            .filter_map(|name| Some(format!("--{name}={}", options.value(name)?))),
+    );
     backup.args([
         option("socket", &server.socket()),
         option("datadir", &settings.datadir),
@@ -192,6 +242,16 @@ fn write_chunk(stream: &mut TcpStream, chunk: &[u8]) -> io::Result<()> {
     stream.write_all(chunk)
 }
 
+fn read_chunk(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
+    let length = usize::try_from(u64::from_be_bytes(read_array(stream)?));
+    let length = length
+        .ok()
+        .filter(|it| *it <= CHUNK_BYTES)
+        .ok_or(io::ErrorKind::InvalidData)?;
+    let mut chunk = vec![0; length];
+    stream.read_exact(&mut chunk).map(|()| chunk)
+}
+
 fn read_array<const LENGTH: usize>(stream: &mut impl Read) -> io::Result<[u8; LENGTH]> {
     let mut bytes = [0; LENGTH];
     stream.read_exact(&mut bytes).map(|()| bytes)
@@ -238,25 +298,24 @@ impl Download {
     /// Returns nothing after the last chunk of a whole backup.
     pub(super) fn next_chunk(&mut self) -> Result<Option<Vec<u8>>, String> {
         let broken = |error| format!("the connection to the primary has broken: {error}");
-        let chunk = self.read_chunk().map_err(broken)?;
+        let chunk = read_chunk(&mut self.stream).map_err(broken)?;
         if !chunk.is_empty() {
             return Ok(Some(chunk));
         }
-        let failure = self.read_chunk().map_err(broken)?;
+        let failure = read_chunk(&mut self.stream).map_err(broken)?;
         self.is_complete = failure.is_empty();
         self.is_complete
             .then_some(None)
             .ok_or_else(|| String::from_utf8_lossy(&failure).into_owned())
     }
 
-    fn read_chunk(&mut self) -> io::Result<Vec<u8>> {
-        let length = usize::try_from(u64::from_be_bytes(read_array(&mut self.stream)?));
-        let length = length
-            .ok()
-            .filter(|it| *it <= CHUNK_BYTES)
-            .ok_or(io::ErrorKind::InvalidData)?;
-        let mut chunk = vec![0; length];
-        self.stream.read_exact(&mut chunk).map(|()| chunk)
+    /// After a whole backup, returns what the primary's agent gets from [`position_at`].
+    pub(super) fn ask_position(mut self, place: &str) -> io::Result<Result<String, String>> {
+        write_chunk(&mut self.stream, place.as_bytes())?;
+        let mut next =
+            || read_chunk(&mut self.stream).map(|it| String::from_utf8_lossy(&it).into_owned());
+        let (position, failure) = (next()?, next()?);
+        Ok(failure.is_empty().then_some(position).ok_or(failure))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Compares copies by their global transaction ids (GTIDs).
 //!
-//! Each promotion gives the server a new `server_id`, so one GTID never names two different transactions.
+//! Each promotion gives the server a new `server_id`, and so does a reset of the primary's binary log. So one GTID never names two
+//! different transactions.
 
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt};
@@ -89,6 +90,19 @@ impl fmt::Display for Position {
 impl History {
     pub(crate) fn read(text: &str) -> Self {
         Self(text.split(',').filter_map(Gtid::read).collect())
+    }
+
+    pub(crate) fn has_server(&self, server_id: u32) -> bool {
+        self.0.iter().any(|it| it.server == server_id)
+    }
+
+    /// The server other than this one whose last transaction is the oldest.
+    pub(crate) fn oldest_server_besides(&self, server_id: u32) -> Option<u32> {
+        let others = self
+            .0
+            .iter()
+            .filter(|it| ![0, server_id].contains(&it.server));
+        others.min_by_key(|it| it.sequence).map(|it| it.server)
     }
 
     /// Whether the copy has the transactions at this position. Unlike a comparison of positions, this notices a copy that has diverged.

@@ -2,6 +2,44 @@
 
 use super::gtid::{Gtid, Position};
 
+/// The offset of the first event in a file.
+pub(crate) const FIRST_EVENT: u64 = 4;
+/// An event begins with its time (4 bytes), its type (1), its `server_id` (4), its length (4), a position (4) and flags (2).
+const HEADER_BYTES: usize = 19;
+/// The type of the event that commits a transaction, and its lengths without and with a checksum.
+const COMMIT_TYPE: u8 = 16;
+const COMMIT_BYTES: [usize; 2] = [27, 31];
+
+/// Whether a file ends within the event at which the server has stopped reading. Such an event was never acknowledged. `rest` reaches to
+/// the end of the file, from the last event that the server has read, or from the first event if it has read none.
+pub(crate) fn is_torn(rest: &[u8], has_read_any: bool) -> bool {
+    let unread = match has_read_any {
+        true => length_of(rest).and_then(|length| rest.get(length..)),
+        false => Some(rest),
+    };
+    let Some(unread) = unread else {
+        return false;
+    };
+    // After a loss of power, a file can be longer than what was written to it.
+    let zeros = unread.iter().rev().take_while(|byte| **byte == 0).count();
+    let written = unread.len() - if zeros >= HEADER_BYTES { zeros } else { 0 };
+    let is_cut = written < HEADER_BYTES || length_of(unread).is_some_and(|it| it > written);
+    // A damaged length also points beyond the end, but whole transactions follow it.
+    is_cut && !unread.windows(HEADER_BYTES).skip(1).any(is_commit)
+}
+
+/// The length that an event's header states. It is not encrypted even in an encrypted log.
+fn length_of(event: &[u8]) -> Option<usize> {
+    let bytes = event.get(9..13)?.try_into().ok()?;
+    usize::try_from(u32::from_le_bytes(bytes)).ok()
+}
+
+/// Whether this is the header of a commit. The highest bit of every `server_id` that the agent gives is set.
+fn is_commit(header: &[u8]) -> bool {
+    matches!(header, [_, _, _, _, COMMIT_TYPE, _, _, _, 0x80..=0xFF, ..])
+        && length_of(header).is_some_and(|it| COMMIT_BYTES.contains(&it))
+}
+
 /// Reads the rows of `SHOW RELAYLOG EVENTS`, file by file.
 #[derive(Debug)]
 pub(crate) struct Scan {
@@ -70,7 +108,7 @@ impl Scan {
         }
     }
 
-    /// The rest of a file cannot be read. After a crash, that is usually an event that was only partly written, and never acknowledged.
+    /// The file ends within an event, as [`is_torn`] has shown.
     pub(crate) fn damage(&mut self) {
         (self.open, self.is_after_damage) = (None, true);
     }
@@ -119,6 +157,27 @@ mod tests {
         ];
         assert_eq!(scan(&events), Ok(Some((2, "0-7-3".to_owned()))));
         assert_eq!(scan(&events[..3]), Ok(None));
+    }
+
+    fn event(kind: u8, length: u32) -> Vec<u8> {
+        let mut bytes = vec![0xAA; length as usize];
+        bytes[4] = kind;
+        bytes[9..13].copy_from_slice(&length.to_le_bytes());
+        bytes
+    }
+
+    #[test]
+    fn only_a_file_that_ends_within_an_event_is_torn() {
+        let (read, rows, commit) = (event(19, 50), event(24, 900), event(COMMIT_TYPE, 31));
+        let after_read = |parts: &[&[u8]]| is_torn(&[&read[..], &parts.concat()].concat(), true);
+        assert!(after_read(&[&rows[..7]]) && after_read(&[&rows[..899]]));
+        assert!(after_read(&[&commit[..25]]) && is_torn(&[], false));
+        assert!(after_read(&[&[0; 4096]]) && after_read(&[&rows[..100], &[0; 4096]]));
+        assert!(!after_read(&[&rows]) && !after_read(&[&rows, &commit]));
+        assert!(!after_read(&[&[0; 512], &commit]) && !is_torn(&rows, false));
+        let mut overlong = rows.clone();
+        overlong[11] = 1;
+        assert!(!after_read(&[&overlong, &commit]));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Decides whether a copy may be promoted, and which transactions it has to fetch first.
 
-use super::gtid::Position;
+use super::gtid::{History, Position};
 use crate::record::{Nodes, Record};
 use std::collections::BTreeMap;
 
@@ -69,15 +69,20 @@ pub(crate) fn source<'h>(
 /// The record of a new primary, which is the only current copy until a replica has caught up with it. The acknowledgers stay, because
 /// nothing shows that they have disconnected.
 pub(crate) fn claim(me: &str, old: &Record, new: Primary) -> Record {
+    let breaks = new.has_unlogged_changes || old.primary == me && is_reset(old, &new.history);
     Record {
         primary: me.to_owned(),
         acknowledgers: &old.acknowledgers - &Nodes::from([me.to_owned()]),
         timeline: old.timeline.saturating_add(1),
-        lineage: old.lineage + u64::from(new.has_unlogged_changes),
+        lineage: old.lineage + u64::from(breaks),
         system: new.system,
         port: new.port,
         history: new.server_id.to_string(),
         gtid: new.position.to_string(),
+        mark: new
+            .history
+            .oldest_server_besides(new.server_id)
+            .unwrap_or(0),
         is_sealed: false,
         ..old.with_standbys(Nodes::new())
     }
@@ -89,8 +94,20 @@ pub(crate) struct Primary {
     pub(crate) port: u16,
     pub(crate) server_id: u32,
     pub(crate) position: Position,
+    pub(crate) history: History,
     /// The copy may have changes that are not in its binary log, so every other copy must be replaced.
     pub(crate) has_unlogged_changes: bool,
+}
+
+/// Whether the binary log of the record's primary has been reset. The server then numbers its transactions from 1 again, and may soon pass
+/// its former position. But it never again writes under the `server_id` that is the record's mark.
+pub(crate) fn is_reset(record: &Record, history: &History) -> bool {
+    has_lost_mark(record, history) || !history.contains(&Position::read(&record.gtid))
+}
+
+/// Whether this log of the record's primary lacks the mark. Unlike its last transactions, it cannot lose that in a crash.
+pub(crate) fn has_lost_mark(record: &Record, history: &History) -> bool {
+    record.mark != 0 && !history.has_server(record.mark)
 }
 
 /// Whether a copy that has last seen the record `last` can go on from its GTID position under `record`. In another lineage, the primary
@@ -155,6 +172,33 @@ mod tests {
         assert_eq!(due, Position::read("0-7-10"));
         let restored = source(&Position::read("0-7-4"), &due, &BTreeMap::new()).err();
         assert_eq!(restored, Some(Obstacle::Missing(due)));
+    }
+
+    #[test]
+    fn a_reset_log_begins_a_lineage_even_if_it_has_passed_its_former_position() {
+        let promoted = |me, old: &Record, history, server_id| {
+            let new = Primary {
+                system: old.system,
+                port: old.port,
+                server_id,
+                position: Position::read(history),
+                history: History::read(history),
+                has_unlogged_changes: false,
+            };
+            claim(me, old, new)
+        };
+        let record = promoted("b", &three(), "0-6-1,0-7-10", 8);
+        assert!(continues(&three(), &record) && record.mark == 6);
+        let is_reset = |record, history| is_reset(record, &History::read(history));
+        assert!(!is_reset(&record, "0-6-1,0-7-10,0-8-500") && is_reset(&record, "0-8-500"));
+        let young = Record { mark: 6, ..three() };
+        assert!(is_reset(&young, "0-7-500") && !is_reset(&young, "0-6-1,0-7-500"));
+        let next = promoted("a", &young, "0-7-500", 9);
+        assert!(!continues(&young, &next) && next.standbys.is_empty() && next.mark == 7);
+        // A replica's log begins with its copy, so it need not have the mark.
+        assert!(continues(&young, &promoted("b", &young, "0-7-500", 9)));
+        let unmarked = three();
+        assert!(is_reset(&unmarked, "0-7-9") && !is_reset(&unmarked, "0-7-10"));
     }
 
     #[test]

@@ -10,7 +10,7 @@ const FIRST_OF_ALL_LATER: [u32; 3] = [11, 5, 2];
 
 /// The options with which a replica would not get every write.
 const FILTERS: &str = "binlog-do-db binlog-ignore-db replicate-do-db replicate-ignore-db replicate-do-table replicate-ignore-table \
-                       replicate-wild-do-table replicate-wild-ignore-table replicate-rewrite-db slave-skip-errors";
+                       replicate-wild-do-table replicate-wild-ignore-table replicate-rewrite-db";
 /// The options that name a folder for files which a new copy has to replace.
 const FOLDERS: &str =
     "innodb-data-home-dir innodb-log-group-home-dir innodb-undo-directory aria-log-dir-path";
@@ -43,16 +43,6 @@ pub(crate) fn check(options: &Options, datadir: &Path) -> Result<(), String> {
     if options.is_on("require-secure-transport") {
         return Err("the option require_secure_transport would refuse the agents of the other nodes; remove the option, and give the application's accounts REQUIRE SSL".to_owned());
     }
-    let is_set = |name: &&str| {
-        options
-            .value(name)
-            .is_some_and(|it| !it.eq_ignore_ascii_case("off"))
-    };
-    if let Some(name) = FILTERS.split_whitespace().find(is_set) {
-        return Err(format!(
-            "with the option {name}, a replica could lack acknowledged commits; remove the option"
-        ));
-    }
     let is_outside = |name: &&str| {
         options
             .value(name)
@@ -62,6 +52,23 @@ pub(crate) fn check(options: &Options, datadir: &Path) -> Result<(), String> {
         Some(name) => Err(format!(
             "the option {name} puts files outside {}, where a new copy cannot replace them; move those files into the data directory, and remove the option",
             datadir.display()
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Fails with the first option that keeps writes from a replica.
+pub(crate) fn check_filters(options: &Options) -> Result<(), String> {
+    const SKIPPED_ERRORS: &str = "slave-skip-errors";
+    let skips = options
+        .value(SKIPPED_ERRORS)
+        .is_some_and(|it| !it.eq_ignore_ascii_case("off"));
+    let filter = FILTERS
+        .split_whitespace()
+        .find(|name| options.has_any_value(name));
+    match filter.or(skips.then_some(SKIPPED_ERRORS)) {
+        Some(name) => Err(format!(
+            "with the option {name}, a replica could lack acknowledged commits; remove the option"
         )),
         None => Ok(()),
     }
@@ -90,18 +97,35 @@ mod tests {
     }
 
     #[test]
+    fn a_filter_is_named_in_whichever_spelling() {
+        let of = |line| check_filters(&Options::parse(line));
+        assert_eq!(
+            of("--slave-skip-errors=OFF --binlog_ignore_db= --binlog_format=ROW"),
+            Ok(())
+        );
+        for line in [
+            "--binlog_ignore_db=off",
+            "--Binlog_Ignore_DB=archive",
+            "--loose-binlog-ign=archive",
+            "--binlog_ignore_db=archive --binlog_ignore_db=",
+        ] {
+            assert!(of(line).unwrap_err().contains("binlog-ignore-db"), "{line}");
+        }
+        assert!(
+            of("--Slave_Skip_Err=1062")
+                .unwrap_err()
+                .contains("slave-skip-errors")
+        );
+    }
+
+    #[test]
     fn an_option_that_would_break_the_promise_is_named() {
         let of = |line| check(&Options::parse(line), Path::new("/var/lib/mysql"));
         assert_eq!(
-            of("--wsrep_on=OFF --innodb_undo_directory=./ --slave-skip-errors=OFF"),
+            of("--wsrep_on=OFF --innodb_undo_directory=./ --innodb=FORCE"),
             Ok(())
         );
         assert!(of("--wsrep_on=ON").unwrap_err().contains("Galera"));
-        assert!(
-            of("--binlog_do_db=shop")
-                .unwrap_err()
-                .contains("binlog-do-db")
-        );
         assert!(
             of("--innodb_data_home_dir=/srv")
                 .unwrap_err()

@@ -4,6 +4,7 @@ mod adoption;
 mod divergence;
 mod faults;
 mod links;
+mod options;
 mod recovery;
 mod replicas;
 mod series;

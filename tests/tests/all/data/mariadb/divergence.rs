@@ -4,7 +4,7 @@ use super::{
     DATA, Database, WAIT,
     adoption::change_by_hand,
     as_root,
-    faults::switch_off,
+    faults::{Fault, Kind, switch_off},
     links::{INSERT, LOOK_UP, Loss},
 };
 
@@ -155,5 +155,62 @@ fn a_primary_whose_files_are_deleted_is_replaced() {
     WAIT.until("the replica has taken over", || {
         database.address_holder() == Some(replica)
     });
+    database.assert_recovers();
+}
+
+/// The server logs the commit before it makes it, and does not make it after a crash.
+#[test]
+#[ignore = "slow: needs a lab"]
+fn a_former_primary_that_has_not_finished_an_xa_commit_gets_a_new_copy() {
+    let Some(database) = Database::up("an XA transaction of MariaDB", 2) else {
+        return;
+    };
+    let (primary, replica) = database.roles();
+    let prepare = format!("xa start 'order'; {INSERT}; xa end 'order'; xa prepare 'order'");
+    as_root(&database.site.cluster, primary, &prepare).succeeds();
+    let mut session = database.session(primary);
+    database.break_link(replica, Loss::Acknowledgements);
+    database.begin_waiting_commit(&mut session, "xa commit 'order'");
+    database.wait_for_answer(replica, LOOK_UP, "1");
+    database.cut_power(&[primary]);
+    assert_eq!(database.primary(), replica);
+    database.mend_link(replica);
+    database.site.switch_on(&[primary]);
+    database.assert_recovers();
+    assert_eq!(database.query(primary, LOOK_UP), ["1"]);
+    assert_eq!(database.query(primary, "xa recover"), [""; 0]);
+}
+
+#[test]
+#[ignore = "slow: needs a lab"]
+fn a_prepared_xa_transaction_survives_a_failover_without_a_new_copy() {
+    let Some(database) = Database::up("an open XA transaction of MariaDB", 2) else {
+        return;
+    };
+    let (primary, replica) = database.roles();
+    let prepare = format!("xa start 'order'; {INSERT}; xa end 'order'; xa prepare 'order'");
+    as_root(&database.site.cluster, primary, &prepare).succeeds();
+    database.cut_power(&[primary]);
+    assert_eq!(database.primary(), replica);
+    database.query(replica, "xa commit 'order'");
+    database.site.switch_on(&[primary]);
+    database.assert_recovers();
+    database.assert_no_copy_was_replaced();
+}
+
+/// The primary's position passes that of the replica again before the agent can look.
+#[test]
+#[ignore = "slow: needs a lab"]
+fn a_reset_of_the_binary_log_leads_to_a_new_copy() {
+    let Some(database) = Database::up("a reset log of MariaDB", 2) else {
+        return;
+    };
+    let (primary, replica) = database.roles();
+    let reset = "reset master; set global rpl_semi_sync_master_enabled = 0; \
+                 set gtid_seq_no = 1000; insert into app.written values (0)";
+    as_root(&database.site.cluster, primary, reset).succeeds();
+    database.assert_gets_new_copy(replica, "written");
+    assert_eq!(database.query(replica, LOOK_UP), ["1"]);
+    database.under_load(|| database.play(Fault::until_served(Kind::PowerLoss, primary)));
     database.assert_recovers();
 }

@@ -1,13 +1,17 @@
 //! Tests the cases in which an acknowledged row is on only one copy, or in only one of its files.
 
 use super::{
-    ADDRESS, DISK, Database, Fault, Kind, WAIT,
+    ADDRESS, DISK, Database, Fault, Kind, WAIT, as_root,
     links::{INSERT, LOOK_UP, Loss},
 };
 use std::time::Duration;
 use tests::writer::Pace;
 
 const COUNT: &str = "select count(*) from app.written";
+pub(super) const LARGE_ROW: &str = "create table app.documents (id int primary key, state int, body longblob); \
+                                    insert into app.documents values (1, 0, repeat('x', 9000000))";
+/// Its event has the row twice, and so exceeds the default `max_allowed_packet`.
+pub(super) const LARGE_CHANGE: &str = "update app.documents set state = 1";
 
 /// A server that recovers as a former primary truncates its binary log, and drops acknowledged commits that InnoDB had only prepared.
 #[test]
@@ -59,6 +63,28 @@ fn rows_that_are_only_in_the_relay_log_of_a_crashed_replica_are_kept() {
     assert_eq!(database.primary(), replica);
     database.site.switch_on(&[primary]);
     database.assert_recovers();
+}
+
+#[test]
+#[ignore = "slow: needs a lab"]
+fn a_large_event_in_the_relay_log_of_a_crashed_replica_is_kept() {
+    let Some(database) = Database::up("a large event of MariaDB", 2) else {
+        return;
+    };
+    let (primary, replica) = database.roles();
+    as_root(&database.site.cluster, primary, LARGE_ROW).succeeds();
+    database.wait_until_whole();
+    let mut reader = database.session(replica);
+    reader.query("lock tables app.documents read").unwrap();
+    database.query(primary, LARGE_CHANGE);
+    database.write(2);
+
+    database.site.cluster.lab.must("pause", &[primary]);
+    database.signal_server(replica, "KILL");
+    database.cut_power(&[primary]);
+    database.assert_nothing_is_lost();
+    let state = "select state, @@global.max_allowed_packet from app.documents";
+    assert_eq!(database.query(replica, state), ["1\t16777216"]);
 }
 
 #[test]
