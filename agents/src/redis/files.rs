@@ -93,7 +93,7 @@ impl Settings {
     /// Gives the files a second name in a new folder, whose name has this ending. That takes no time, and no room until Redis replaces
     /// the files. It never overwrites one.
     pub(super) fn set_aside(&self, id: &str, files: &[PathBuf], ending: &str) -> io::Result<()> {
-        let stamp = jiff::Zoned::now().strftime("%Y%m%d-%H%M%S");
+        let stamp = jiff::ZonedDateTime::now().strftime("%Y%m%d-%H%M%S");
         let folder = self
             .data
             .join(format!("systole-{id}{SET_ASIDE}{stamp}{ending}"));
