@@ -192,6 +192,14 @@ pub fn fingerprint(certificate: &CertificateDer<'_>) -> String {
     hex(&Sha256::digest(certificate.as_ref()))
 }
 
+/// Makes a key on the curve P-256. The library's default is P-384, with which each handshake of a stranger would cost far more.
+///
+/// # Errors
+/// The system has no random bytes.
+pub fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
+
 /// Returns a random id for a new cluster.
 #[must_use]
 pub fn new_cluster_id() -> String {
@@ -235,7 +243,7 @@ impl Authority {
         cluster_id: &str,
         node: &str,
     ) -> Result<Self, IdentityError> {
-        let key = KeyPair::generate().map_err(make("the authority's key"))?;
+        let key = new_key().map_err(make("the authority's key"))?;
         let mut params = CertificateParams::default();
         params.distinguished_name = names(&format!("Systole cluster {cluster_name}"), cluster_id);
         if !node.is_empty() {
@@ -447,7 +455,7 @@ impl KeyRequest {
     /// # Errors
     /// The key could not be created.
     pub fn new(node: &str) -> Result<Self, IdentityError> {
-        let key = KeyPair::generate().map_err(make("the node's key"))?;
+        let key = new_key().map_err(make("the node's key"))?;
         let mut params = CertificateParams::default();
         params.distinguished_name = names(node, "");
         let csr = params

@@ -69,7 +69,8 @@ fn server(certificate: &Path, key: PrivateKeyDer<'static>) -> Result<ServerConfi
 fn sign(config: &Config, file: &Path) -> Result<(), Box<dyn Error>> {
     let addresses = config.node.addresses.iter().map(ToString::to_string);
     let names: Vec<String> = addresses.chain([config.node.name.clone()]).collect();
-    let made = rcgen::generate_simple_self_signed(names)?;
-    let pem = made.cert.pem() + &made.signing_key.serialize_pem();
+    let key = transport::identity::new_key()?;
+    let certificate = rcgen::CertificateParams::new(names)?.self_signed(&key)?;
+    let pem = certificate.pem() + &key.serialize_pem();
     Ok(transport::durable::write(file, pem.as_bytes(), 0o600)?)
 }
