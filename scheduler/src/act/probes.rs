@@ -12,7 +12,7 @@ use crate::{
         ordering::{Acts, find_actions, order_action_task, order_actions, order_tasks},
     },
     model::{ActIx, Cluster, Discover, Heard, Kind, NodeIx, Relation, Role, RscIx, Task, ar},
-    place::{colocation, instances},
+    place::{colocation, instances, repeated_failures},
     value::names,
 };
 
@@ -108,7 +108,9 @@ fn primitive(c: &mut Cluster, rsc: RscIx, node: NodeIx) -> bool {
     c.acts[act].optional = false;
     unfencing::order(c, rsc, node, act, ar::ORDERED);
     if !c.rscs[rsc].running_on.contains(&node) {
-        target_rc(c, act, "7");
+        // If a crash were the expected result, the plan would go on to start and promote that copy.
+        let is_expected_to_run = repeated_failures::may_have_crashed(c, rsc, node);
+        target_rc(c, act, if is_expected_to_run { "0" } else { "7" });
     } else if c.rscs[rsc].role == Role::Promoted {
         target_rc(c, act, "8");
     }

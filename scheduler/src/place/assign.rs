@@ -52,7 +52,9 @@ pub(crate) fn apply_criteria(c: &mut Cluster) {
     let any_failed = failed.contains(&true);
     for at in 0..c.top.len() {
         let rsc = c.top[at];
-        if !any_failed && !c.rscs[rsc].traits.exclusive_probes {
+        // A copy may have crashed although no failure is counted.
+        let traits = &c.rscs[rsc].traits;
+        if !any_failed && !traits.exclusive_probes && !traits.promotable {
             continue;
         }
         for (node, failed) in failed.indexed() {

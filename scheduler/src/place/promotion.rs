@@ -176,12 +176,12 @@ pub(crate) fn set_roles(c: &mut Cluster, clone: RscIx) {
             continue;
         };
         let next = c.state(instance, false);
+        let mut lacks_score = false;
         match next {
             Role::Started | Role::Unknown => {
-                // A constraint can outweigh -1, and a blind agent would then have the others copy data that may be old.
-                let is_barred = is_blind && c.state(instance, true) != Role::Promoted;
-                let unscored = if is_barred { -INFINITY } else { -1 };
-                let priority = promotion_score(c, instance, node).unwrap_or(unscored);
+                let score = promotion_score(c, instance, node);
+                lacks_score = score.is_none();
+                let priority = score.unwrap_or(-1);
                 c.rscs[instance].promotion_priority = priority;
                 reasons::priority(c, instance, priority, Cause::Promotion);
             }
@@ -203,6 +203,11 @@ pub(crate) fn set_roles(c: &mut Cluster, clone: RscIx) {
             let was = c.rscs[instance].promotion_priority;
             colocation::apply(c, instance, primary, ix, true);
             reasons::priority_moved(c, instance, was, Cause::With(ix));
+        }
+        // No constraint may outweigh the missing score, because a blind agent would have the others copy data that may be old.
+        if is_blind && lacks_score && c.state(instance, true) != Role::Promoted {
+            let priority = &mut c.rscs[instance].promotion_priority;
+            *priority = (*priority).min(-1);
         }
         c.rscs[instance].sort_index = c.rscs[instance].promotion_priority;
         if colocation::location(c, instance).is_none() {

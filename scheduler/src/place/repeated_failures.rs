@@ -49,6 +49,23 @@ pub(super) fn is_blind(c: &Cluster, clone: RscIx) -> bool {
     first.is_some_and(|it| c.part_with(*it, Capability::PromotesBlindly).is_some())
 }
 
+/// Whether a blind agent's server may have crashed on a node that has yet to be probed, and would be promoted instead of a running replica.
+pub(crate) fn may_have_crashed(c: &Cluster, server: RscIx, node: NodeIx) -> bool {
+    let clone = c.clone_of(server);
+    clone.is_some_and(|clone| {
+        let best_role = || {
+            c.primitives(clone)
+                .into_iter()
+                .map(|it| c.rscs[it].role)
+                .max()
+        };
+        c.rscs[clone].traits.promotable
+            && promotion::has_score(c, server, node)
+            && is_blind(c, clone)
+            && matches!(best_role(), Some(Role::Started | Role::Unpromoted))
+    })
+}
+
 /// A server that runs without a failure.
 struct Sound {
     instance: RscIx,
@@ -60,11 +77,12 @@ struct Sound {
 /// primitive of an instance is its server.
 fn give_way(c: &mut Cluster, clone: RscIx, kind: Capability) {
     let is_blind = kind == Capability::PromotesBlindly;
-    let (mut sound, mut ignores_failure) = (Vec::new(), false);
+    let (mut servers, mut sound, mut ignores_failure) = (Vec::new(), Vec::new(), false);
     for &instance in &c.rscs[clone].children {
         let Some(server) = c.part_with(instance, kind) else {
             continue;
         };
+        servers.push(server);
         let r = &c.rscs[server];
         ignores_failure |= r.ignored_failure;
         let nodes = r.running_on.iter().copied();
@@ -97,7 +115,9 @@ fn give_way(c: &mut Cluster, clone: RscIx, kind: Capability) {
             continue;
         }
         // A stop deletes the score. So one that is left shows a crash, even if a clean-up or a probe has hidden that.
-        let has_crashed = is_blind && promotion::has_score(c, heir, node);
+        let has_crashed = is_blind
+            && promotion::has_score(c, heir, node)
+            && servers.iter().any(|it| c.rscs[*it].known_on.contains(node));
         let failures = failures::count(c, heir, node, true).count;
         if failures.max(has_crashed.into()) >= limit {
             add_node_score(c, clone, Some(node), -INFINITY, GIVES_WAY);

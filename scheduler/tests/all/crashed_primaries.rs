@@ -1,6 +1,7 @@
 //! Debian's agent for Redis would promote a primary that has restarted without its data, or a copy that it has given no score.
 
 use crate::small::{NOW_S, STATEFUL, Small, digest, history};
+use scheduler::graph::Graph;
 
 const REDIS: &str = r#"class="ocf" provider="heartbeat" type="redis""#;
 const PREFERS_ALPHA: &str =
@@ -11,6 +12,7 @@ type Copy = (&'static str, u8, bool, u32);
 
 const REPLICA: Copy = ("start", 0, true, 0);
 const UNSCORED: Copy = ("start", 0, false, 0);
+const UNPROBED: Copy = ("", 0, true, 0);
 const STOPPED: Copy = ("stop", 0, false, 0);
 const STOPPED_AFTER_CRASH: Copy = ("stop", 0, false, 1);
 
@@ -31,17 +33,25 @@ const PLAIN: Site = Site {
 impl Site {
     /// Returns the starts and the changes of role that follow when alpha and beta have these copies.
     fn plan(&self, copies: [Copy; 2]) -> String {
-        self.plan_with(copies, |status| status)
+        steps(&self.graph(copies, |status| status))
     }
 
-    fn plan_with(&self, copies: [Copy; 2], change_beta: fn(String) -> String) -> String {
+    fn graph(&self, copies: [Copy; 2], change_beta: fn(String) -> String) -> Graph {
         let (agent, meta) = (self.agent, self.meta);
         let [alpha, beta] = copies.map(|(operation, rc, is_scored, failures)| {
             let score = is_scored.then_some(r#"<nvpair id="s" name="master-server" value="1"/>"#);
+            let failures = (failures > 0).then(|| {
+                format!(
+                    r#"<nvpair id="f" name="fail-count-server#monitor_1000" value="{failures}"/>"#
+                )
+            });
+            let last = (operation != UNPROBED.0)
+                .then(|| history("server", agent, operation, rc, &digest()));
             format!(
-                r#"{}<nvpair id="f" name="fail-count-server#monitor_1000" value="{failures}"/>|{}"#,
+                "{}{}|{}",
                 score.unwrap_or_default(),
-                history("server", agent, operation, rc, &digest())
+                failures.unwrap_or_default(),
+                last.unwrap_or_default()
             )
         });
         let mut inside = format!(r#"<primitive id="server" {agent}/>"#);
@@ -59,16 +69,19 @@ impl Site {
             status: &[("alpha", alpha), ("beta", change_beta(beta))],
             ..Small::default()
         };
-        let graph = scheduler::schedule(&small.cib(), NOW_S).graph;
-        let actions = graph.synapses.iter().flat_map(|it| &it.actions);
-        let mut all = Vec::from_iter(actions.filter_map(|action| {
-            let (operation, node) = (&*action.operation, action.node.as_ref()?);
-            let counts = ["start", "promote", "demote"].contains(&operation);
-            counts.then(|| format!("{operation} {node}"))
-        }));
-        all.sort();
-        all.join(", ")
+        scheduler::schedule(&small.cib(), NOW_S).graph
     }
+}
+
+fn steps(graph: &Graph) -> String {
+    let actions = graph.synapses.iter().flat_map(|it| &it.actions);
+    let mut all = Vec::from_iter(actions.filter_map(|action| {
+        let (operation, node) = (&*action.operation, action.node.as_ref()?);
+        let counts = ["start", "promote", "demote"].contains(&operation);
+        counts.then(|| format!("{operation} {node}"))
+    }));
+    all.sort();
+    all.join(", ")
 }
 
 #[test]
@@ -91,7 +104,7 @@ fn a_promotion_that_is_in_progress_does_not_end_the_wait() {
         assert!(status.contains("-1"), "{status}");
         status
     };
-    let plan = PLAIN.plan_with([STOPPED_AFTER_CRASH, ("promote", 0, true, 0)], in_progress);
+    let plan = steps(&PLAIN.graph([STOPPED_AFTER_CRASH, ("promote", 0, true, 0)], in_progress));
     assert!(!plan.contains("alpha"), "{plan}");
 }
 
@@ -99,6 +112,32 @@ fn a_promotion_that_is_in_progress_does_not_end_the_wait() {
 fn a_crash_that_was_not_counted_shows_in_the_score_that_is_left() {
     let found_dead = ("monitor", 7, true, 0);
     assert_eq!(PLAIN.plan([found_dead, REPLICA]), "promote beta");
+}
+
+#[test]
+fn a_probe_that_finds_a_scored_copy_dead_interrupts_the_plan() {
+    let expected = |copies| {
+        let graph = PLAIN.graph(copies, |status| status);
+        let mut actions = graph.synapses.iter().flat_map(|it| &it.actions);
+        let probe = actions.find(|it| &*it.operation == "monitor").unwrap();
+        probe
+            .attributes
+            .get("CRM_meta_op_target_rc")
+            .unwrap()
+            .to_string()
+    };
+    assert_eq!(expected([UNPROBED, REPLICA]), "0");
+    assert_eq!(expected([UNPROBED, ("promote", 0, true, 0)]), "7");
+    assert_eq!(expected([("", 0, false, 0), REPLICA]), "7");
+    // A replica that is found beside a dead primary must interrupt the plan, too.
+    assert_eq!(expected([("monitor", 7, true, 0), UNPROBED]), "7");
+    // Until the probe has answered, the primary may well be there.
+    let prefers_alpha = Site {
+        constraints: PREFERS_ALPHA,
+        ..PLAIN
+    };
+    let plan = prefers_alpha.plan([UNPROBED, REPLICA]);
+    assert_eq!(plan, "promote alpha, start alpha");
 }
 
 #[test]
