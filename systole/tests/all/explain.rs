@@ -586,3 +586,22 @@ fn a_promotion_in_progress_is_not_called_done() {
         );
     }
 }
+
+#[test]
+fn nobody_is_told_to_give_a_copy_of_a_database_a_score() {
+    let text = std::fs::read_to_string(document("promotable")).unwrap();
+    let unscored = String::from_iter(text.lines().filter(|line| !line.contains("master-db")));
+    let answer = |document: &str| {
+        let question = "explain db-clone --promoted --on beta";
+        let place = crate::place::Place::with(document);
+        let output = place.command(question).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let advice = "-n master-db -v 10";
+    let of_dummy = answer(&unscored.replace(r#"score="5""#, r#"score="0""#));
+    assert!(of_dummy.contains(advice), "{of_dummy}");
+    let redis = r#"provider="heartbeat" type="redis""#;
+    let of_redis = answer(&unscored.replace(r#"provider="systole" type="Dummy""#, redis));
+    assert!(of_redis.contains("no promotion score"), "{of_redis}");
+    assert!(!of_redis.contains(advice), "{of_redis}");
+}

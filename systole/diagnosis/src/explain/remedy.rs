@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use cib::{
     Element,
+    agents::{Agent, Capability},
     options::{clone, resource},
     value::INFINITY,
 };
@@ -281,6 +282,8 @@ fn of_roles(
     for row in rows {
         for reason in &row.blockers {
             let edits = match reason.why {
+                // A score that a person has set would get a copy with old data promoted, now and after every later stop.
+                Why::Promotion if guards_data(case.cib, reason) => Vec::new(),
                 Why::Promotion => {
                     let name = reason.id.clone().unwrap_or_default();
                     let score = Some("10".to_owned());
@@ -299,6 +302,13 @@ fn of_roles(
         out.push(vec![Edit::Promote(clone, row.node.clone())]);
     }
     out
+}
+
+/// Whether the promotion score in a reason is that of an agent which withholds it from copies with old data.
+fn guards_data(cib: &Element, reason: &Reason) -> bool {
+    let id = reason.id.as_ref().and_then(|it| it.strip_prefix("master-"));
+    let primitive = id.and_then(|id| cib.child("configuration")?.find_id(id));
+    primitive.is_some_and(|it| Agent::of(it).has(Capability::NeedsPromotionScore))
 }
 
 fn is_down(why: Why) -> bool {

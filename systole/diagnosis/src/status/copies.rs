@@ -170,7 +170,7 @@ fn without_last_primary(server: &Server, last: &str, view: &View) -> Option<Prob
         .filter(|n| n.online)
         .map(|n| n.name.as_str())
         .collect();
-    if nodes.is_empty() || instances().any(|r| r.role == Role::Promoted) {
+    if nodes.is_empty() || instances().any(|r| r.role == Role::Promoted || !r.managed) {
         return None;
     }
     let top = view.top_of(instances().next()?.parent?);
