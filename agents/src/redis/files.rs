@@ -114,8 +114,10 @@ impl Settings {
     }
 }
 
+/// When data was last written to these files. A manifest has none, and Redis 8 writes it once more after its last snapshot.
 pub(super) fn last_written(files: &[PathBuf]) -> Option<SystemTime> {
-    let all = files.iter().flat_map(fs::metadata);
+    let has_data = |file: &&PathBuf| file.extension().is_none_or(|it| it != "manifest");
+    let all = files.iter().filter(has_data).flat_map(fs::metadata);
     all.flat_map(|about| about.modified()).max()
 }
 
@@ -126,6 +128,17 @@ fn sync(path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_later_manifest_does_not_make_a_log_newer() {
+        let folder = tempfile::tempdir().unwrap();
+        let files = ["log.1.incr.aof", "log.manifest"].map(|name| folder.path().join(name));
+        let times = [10, 20].map(|s| SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(s));
+        for (file, time) in files.iter().zip(times) {
+            fs::File::create(file).unwrap().set_modified(time).unwrap();
+        }
+        assert_eq!(last_written(&files), Some(times[0]));
+    }
 
     #[test]
     fn a_log_is_set_aside_whole_and_without_that_of_another_server() {

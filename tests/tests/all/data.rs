@@ -176,7 +176,8 @@ impl Redis {
     /// Returns how many numbers the primary has, once there is one.
     fn count(&self) -> u32 {
         WAIT.until("a primary takes writes", || self.ask("set probe 1") == "OK");
-        self.ask("scard written").parse().unwrap()
+        let answer = self.ask("scard written");
+        answer.parse().expect(&answer)
     }
 }
 
