@@ -20,6 +20,7 @@ mod overlaps;
 mod owed_notifications;
 mod pairs;
 mod pauses;
+mod pinned_logs;
 mod postponed_fencing;
 mod races;
 mod reboots;
