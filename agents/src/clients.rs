@@ -15,8 +15,8 @@ use crate::{
     programs::{self, in_seconds},
 };
 use connections::{Connection, List, Snapshot, Socket, Store, UdpReplySourceRules};
-use crmd_core::entry::Ports;
 use farewell::RemovedAddressResponder;
+use protocol::member::Ports;
 use segment::Segment;
 use std::{
     collections::BTreeSet,

@@ -10,9 +10,9 @@ use client::{
     nodes::{Kind, Node},
     source::{ChangeError, Source},
 };
-use crmd_core::{
+use protocol::{
     copies::{self, Advice, Report, State},
-    v2::{NodeView, Request},
+    request::Request,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -211,7 +211,7 @@ impl Cluster {
     /// The same for every node.
     pub(crate) fn all_addresses(&mut self) -> BTreeMap<String, Vec<String>> {
         let state = self.source.live().ok().and_then(|it| it.view().ok());
-        let members = state.into_iter().flat_map(NodeView::into_members);
+        let members = state.into_iter().flat_map(|view| view.members);
         members
             .map(|it| (it.node.to_string(), it.addresses))
             .collect()
@@ -240,7 +240,11 @@ impl Cluster {
 
     /// Erases the failures of the agent's primitive on a node.
     pub(crate) fn clean_up(&mut self, node: &str) -> Result<(), String> {
-        let request = Request::cleanup(Some(self.id.clone()), Some(node.into()), true);
+        let request = Request::Cleanup {
+            resource: Some(self.id.clone()),
+            node: Some(node.into()),
+            failed_only: true,
+        };
         let daemon = self.source.live().map_err(|failure| failure.text)?;
         let answer = daemon.request(&request, Some(LIMIT));
         answer.map(drop).map_err(|error| error.to_string())
@@ -296,8 +300,11 @@ impl Cluster {
             return Ok(());
         }
         if let Source::Live(daemon) = &mut self.source {
-            let request =
-                Request::attribute(node.into(), name.to_owned(), value.map(str::to_owned));
+            let request = Request::Attribute {
+                node: node.into(),
+                name: name.to_owned(),
+                value: value.map(str::to_owned),
+            };
             let answer = daemon.request(&request, Some(LIMIT));
             return answer.map(drop).map_err(|error| error.to_string());
         }

@@ -4,7 +4,6 @@ use cib::data::Keeps;
 
 /// Whether a resource keeps data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Data {
     /// It keeps none.
     Absent,

@@ -9,9 +9,9 @@ use crate::{
     sockets,
 };
 use client::time;
-use crmd_core::copies::State;
 use ocf_runner::OcfCode;
 use process::remains::Process;
+use protocol::copies::State;
 use serde::{Deserialize, Serialize};
 use std::fs;
 

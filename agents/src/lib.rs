@@ -87,10 +87,7 @@ mod tests {
             cib::routes::SHORTAGE,
         ];
         let names = endings.map(|it| format!("valkey{it}"));
-        for name in names
-            .iter()
-            .chain([&crmd_core::copies::attribute("valkey")])
-        {
+        for name in names.iter().chain([&protocol::copies::attribute("valkey")]) {
             assert!(!cib::secrets::must_hide(name, "alpha"), "{name}");
         }
     }

@@ -2,9 +2,9 @@
 //! them cannot take clients at an address that comes later.
 
 use crate::{cluster::Cluster, scratch::now_ms, sockets::Protocol};
-use crmd_core::copies::Advice;
 use ipnet::IpNet;
 use nix::{ifaddrs::getifaddrs, net::if_::InterfaceFlags, sys::socket::SockaddrStorage};
+use protocol::copies::Advice;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 

@@ -53,7 +53,7 @@ pub const USUAL_DATADIR: &str = "/var/lib/mysql";
 
 /// Returns whether the copy that has made this report, and cannot be promoted, is a database that a person could choose.
 #[must_use]
-pub fn can_be_chosen(report: &crmd_core::copies::Report) -> bool {
+pub fn can_be_chosen(report: &protocol::copies::Report) -> bool {
     rules::advice::Hints::of(report).data.is_some()
 }
 

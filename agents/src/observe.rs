@@ -10,8 +10,8 @@ use crate::{
     call::{Call, Failure},
     cluster::Cluster,
 };
-use crmd_core::copies::{Report, State};
 use ocf_runner::OcfCode;
+use protocol::copies::{Report, State};
 use std::{thread, time::Duration};
 
 /// A standby needs a moment after a start or a promotion, and the next monitor may be far away.

@@ -58,7 +58,7 @@ pub const READERS: &str = "readers";
 pub const RESTART: &str = "restart";
 
 /// What follows the id of the primitive in the name of the node attribute with the score of an address for readers.
-pub const READABLE: &str = crmd_core::copies::READABLE;
+pub const READABLE: &str = protocol::copies::READABLE;
 
 /// Returns the value of the parameter [`SETTINGS`] with one setting changed, or removed.
 ///
@@ -84,7 +84,6 @@ pub fn settings_in(parameter: &str) -> std::collections::BTreeMap<String, String
 
 /// What a copy has said for the commands that change its service.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Remarks {
     /// Tells its server from all others, and from itself after a restart.
     pub server: Option<String>,
@@ -99,7 +98,7 @@ pub struct Remarks {
 impl Remarks {
     /// Reads them from the copy's report.
     #[must_use]
-    pub fn of(report: &crmd_core::copies::Report) -> Self {
+    pub fn of(report: &protocol::copies::Report) -> Self {
         let hints = rules::advice::Hints::of(report);
         Self {
             server: hints.server,
@@ -130,7 +129,7 @@ pub fn complete_copies(record: &str) -> Vec<String> {
 
 /// Returns whether the copy that has made this report, and is not complete, is a database that a person could choose.
 #[must_use]
-pub fn can_be_chosen(report: &crmd_core::copies::Report) -> bool {
+pub fn can_be_chosen(report: &protocol::copies::Report) -> bool {
     rules::advice::Hints::of(report).data.is_some()
 }
 

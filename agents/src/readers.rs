@@ -1,6 +1,6 @@
 //! Decides which copy gets the address for readers.
 
-use crmd_core::copies::{
+use protocol::copies::{
     READERS_ON_PRIMARY as PRIMARY, READERS_ON_STANDBY as STANDBY, Report, State,
 };
 

@@ -103,7 +103,7 @@ impl Record {
 
 /// A lag as a report rounds it, unless it counts as none.
 pub(crate) fn told_lag(bytes: u64) -> Option<u64> {
-    let report = crmd_core::copies::Report::default().with_lag(bytes);
+    let report = protocol::copies::Report::default().with_lag(bytes);
     report.lag_bytes.filter(|bytes| *bytes > 0)
 }
 

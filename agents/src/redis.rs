@@ -51,14 +51,14 @@ pub const LAST_PRIMARY: &str = "_REPL_INFO";
 
 /// Returns whether the copy that has made this report is one that a person could choose.
 #[must_use]
-pub fn can_be_chosen(report: &crmd_core::copies::Report) -> bool {
+pub fn can_be_chosen(report: &protocol::copies::Report) -> bool {
     let copy = rules::Hints::of(report).and_then(|hints| hints.copy);
     copy.is_some_and(|copy| !copy.is_remote)
 }
 
 /// Returns whether the primary that has made this report keeps its data only in memory.
 #[must_use]
-pub fn is_volatile(report: &crmd_core::copies::Report) -> bool {
+pub fn is_volatile(report: &protocol::copies::Report) -> bool {
     rules::Hints::of(report).is_some_and(|hints| hints.is_volatile)
 }
 

@@ -5,7 +5,6 @@ use Capability::*;
 
 /// Something that an OCF agent does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Capability {
     /// It brings up the address in this parameter.
     HasAddress(&'static str),

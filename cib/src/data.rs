@@ -14,7 +14,6 @@ const STORAGE_UNITS: [&str; 3] = [".mount", ".automount", ".swap"];
 
 /// What a resource keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Keeps {
     /// It keeps no data.
     Nothing,

@@ -8,7 +8,6 @@ use std::io;
 
 /// Why bytes are not text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum DecodeError {
     /// The file names an encoding that cannot be read.
     #[error("its encoding '{0}' is not supported; save it as UTF-8")]

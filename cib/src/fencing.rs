@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, fmt};
 
 /// What is to happen to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Action {
     /// It is fenced, and may boot again.
     Reboot,
@@ -55,7 +54,6 @@ impl fmt::Display for Action {
 
 /// What a fence device does to a node, and so what its success proves (safety.md, 39).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Kind {
     /// It switches the machine off or resets it.
     Power,
@@ -139,7 +137,6 @@ const SOUND_AGENTS: &[&str] = &[
 
 /// Who decides that a device has done its work (safety.md, 39).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Mode {
     /// The cluster does, by the rules of the device's [`Kind`]. A reboot is "off", "status" and "on", and a silent node that the
     /// status calls off is down.
@@ -190,11 +187,10 @@ impl Mode {
 /// The reason why a node is fenced or switched on.
 ///
 /// A fencing order carries its purpose in a field. The purpose is also encoded in the id of the fencing intent (the log entry that
-/// announces the fencing), as a prefix or a suffix. That is needed because release 0.6.0 reads it from the id, and because neither the
-/// replicated log nor the calls between fencing daemons have a field for it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+/// announces the fencing), as a prefix or a suffix. That is needed because neither the replicated log nor the calls between
+/// fencing daemons have a field for it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Purpose {
     /// A person or a program has asked for it.
     Request,
@@ -207,6 +203,7 @@ pub enum Purpose {
     /// stonithd switches on what an earlier run of it has left off.
     LeftOff,
     /// The sender of the fencing order gave no purpose, or gave one that only a later version of Systole knows.
+    #[default]
     #[serde(other)]
     Unknown,
 }
@@ -231,7 +228,7 @@ impl Purpose {
         format!("{before}{unique}{after}")
     }
 
-    /// Reads the id of an intent. Those of feature level 1 may not say it.
+    /// Reads the id of an intent. The oldest stored ones may not say it.
     #[must_use]
     pub fn of(id: &str) -> Option<Self> {
         // Endings count first, because the unique part begins with a node's name.

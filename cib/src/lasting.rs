@@ -16,7 +16,6 @@ use std::fmt;
 /// How a change of the configuration was made. This decides whether a missing or changed option is taken as intended, or as an accident
 /// that [`keep`] undoes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Manner {
     /// Individual settings are changed or deleted, so a deletion is taken as intended.
     Direct,
@@ -59,7 +58,6 @@ fn count_patch_changes(patch: &Element) -> usize {
 
 /// A cluster option whose previous value was put back, after a change of the configuration had deleted or overwritten it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Kept {
     /// The cluster option whose value was put back.
     pub option: &'static Setting,

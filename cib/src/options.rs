@@ -120,7 +120,6 @@ impl Kind {
 
 /// What it takes to reset a cluster option that is protected from being reset by accident. [`crate::lasting`] enforces this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum OptionPersistence {
     /// The value stays until another valid value is set, even if the option is deleted. In Pacemaker such a setting is in `corosync.conf`,
     /// where no change of the CIB can affect it.

@@ -1,9 +1,5 @@
 //! Remote and guest nodes: which members they are, and which resources connect them.
 
-mod compat;
-
-pub use compat::{secrets_for, without_passwords};
-
 pub use crate::secret_files::SecretFileParameter;
 
 use crate::{Element, options::resource::REMOTE_NODE};
@@ -114,7 +110,6 @@ pub fn hidden_passwords(document: &Element) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::secrets::Secret;
 
     fn document(resources: &str) -> Element {
         Element::parse(&format!(
@@ -139,64 +134,5 @@ mod tests {
         let resources = r#"<template id="t"><meta_attributes id="m"><nvpair name="remote-node" value="guest"/></meta_attributes></template>
             <primitive id="vm"><meta_attributes id-ref="m"/></primitive>"#;
         assert!(is_guest(&document(resources), "guest"));
-    }
-
-    #[test]
-    fn a_remote_node_gets_only_the_secrets_of_what_may_run_or_be_probed_there() {
-        let (secret, _) = Secret::seal("text", "sesame", "salt");
-        let count = |class: &str, constraint: &str| {
-            let resources = format!(
-                r#"<group id="g"><primitive id="p" class="{class}"><instance_attributes><nvpair name="text" value="{}"/>
-                </instance_attributes></primitive></group>"#,
-                secret.reference()
-            );
-            let mut whole = document(&resources);
-            let constraints = format!(
-                "<constraints><rsc_location rsc='g' {constraint}</rsc_location></constraints>"
-            );
-            whole
-                .child_or_insert("configuration")
-                .push(Element::parse(&constraints).unwrap());
-            secrets_for(&whole, "far").len()
-        };
-        let rule = "<rule score='-INFINITY'><expression attribute='#kind' operation='ne' value='cluster'/></rule>";
-        assert_eq!(count("ocf", "node='far' score='-INFINITY'>"), 1);
-        assert_eq!(
-            count(
-                "ocf",
-                "node='other' score='-INFINITY' resource-discovery='never'>"
-            ),
-            1
-        );
-        assert_eq!(
-            count(
-                "ocf",
-                "node='far' score='-INFINITY' resource-discovery='never'>"
-            ),
-            0
-        );
-        assert_eq!(
-            count("ocf", &format!("resource-discovery='never'>{rule}")),
-            0
-        );
-        assert_eq!(
-            count(
-                "ocf",
-                "node='other' score='0' resource-discovery='exclusive'>"
-            ),
-            0
-        );
-        assert_eq!(count("stonith", "node='far' score='1'>"), 0);
-    }
-
-    #[test]
-    fn a_remote_node_reads_no_password() {
-        let device = r#"<primitive id="bmc" class="stonith"><instance_attributes><nvpair name="ip" value="192.0.2.9"/>
-            <nvpair name="password" value="opensesame"/></instance_attributes></primitive>"#;
-        let text = without_passwords(document(device)).to_xml();
-        assert!(
-            text.contains("192.0.2.9") && !text.contains("opensesame"),
-            "{text}"
-        );
     }
 }

@@ -21,7 +21,6 @@ pub const UNSETTLED_S: i64 = 150;
 
 /// Where an address leads.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Record {
     /// The address. A record of another one says nothing about the provider.
     pub address: String,
@@ -85,7 +84,6 @@ impl fmt::Display for Record {
 
 /// A node holds requests back, to stay within its share of the provider's limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[non_exhaustive]
 pub struct Shortage {
     /// It concerns orders, and not only queries.
     pub is_of_orders: bool,

@@ -8,7 +8,6 @@ const LIST: &str = "secret_files";
 
 /// A resource parameter whose value refers to a file that holds a secret. A remote node fetches that file before it probes or starts the resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SecretFileParameter<'e> {
     /// The id of the resource.
     pub resource: &'e str,

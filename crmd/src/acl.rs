@@ -6,10 +6,7 @@
 //! else is checked here, against this node's copy.
 
 use cib::{Element, acl};
-use crmd_core::{
-    request::{User, set_and_name},
-    v2::Request,
-};
+use protocol::request::{Request, User, set_and_name};
 use tonic::Status;
 use transport::local::{self, Caller};
 
@@ -114,7 +111,7 @@ fn with_attribute(document: &Element, node: &str, name: &str) -> Option<Element>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crmd_core::request::CibChange;
+    use protocol::request::CibChange;
 
     const DOCUMENT: &str = r#"<cib epoch="1"><configuration>
         <crm_config><cluster_property_set id="o"><nvpair id="o-acl" name="enable-acl" value="true"/></cluster_property_set></crm_config>
@@ -140,7 +137,11 @@ mod tests {
     }
 
     fn attribute(node: &str, name: &str) -> Request {
-        Request::attribute(node.into(), name.into(), Some("2".into()))
+        Request::Attribute {
+            node: node.into(),
+            name: name.into(),
+            value: Some("2".into()),
+        }
     }
 
     #[test]
@@ -159,8 +160,14 @@ mod tests {
             attribute("A", "other"),
             attribute("b", "other"),
             Request::Leave,
-            Request::make_token(String::new(), 1),
-            Request::confirm_down("a".into(), String::new()),
+            Request::MakeToken {
+                digest: String::new(),
+                valid_s: 1,
+            },
+            Request::ConfirmDown {
+                target: "a".into(),
+                origin: String::new(),
+            },
         ] {
             let answer = guest.check(&document, &request);
             assert!(answer.is_err(), "{request:?}: {answer:?}");

@@ -16,15 +16,14 @@ use crate::{
     remains::{self, Remains},
 };
 use crmd_core::{
-    command::{AgentAction, ExecId},
-    ids::Life,
-    input::{AgentOutcome, ExecStatus},
+    command::ExecId,
+    input::{AgentOutcome, ExecStatus, Input},
     journal::JournalRecord,
-    v2::Input,
 };
 use declared::ReportedAgents;
 use ocf_runner::{Action, OcfCode, Outcome, Runner, Status};
 use process::{Canceller, leftover};
+use protocol::{action::AgentAction, ids::Life};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
@@ -119,7 +118,7 @@ impl Agents {
             // A closed queue means that the daemon is stopping.
             let _ = agents
                 .events
-                .send(Event::Input(Input::agent_done(exec, outcome)));
+                .send(Event::Input(Input::AgentDone { exec, outcome }));
         });
     }
 

@@ -2,10 +2,9 @@
 //! themselves, with the entries that carry them out.
 
 use crate::calls::Calls;
-use crmd_core::{
+use protocol::{
     record::RecordKind,
-    request::RefusalKind,
-    v2::{Request, Response},
+    request::{RefusalKind, Request, Response},
 };
 use recorder::Deed;
 use transport::{join::token_id, log::Throttle};
@@ -57,7 +56,11 @@ impl AuditTrail {
     /// Nobody waits for this. Without a quorum, only this node's log gets the record.
     fn record(&self, origin: &str, kind: RecordKind, what: String) {
         let line = format!("{origin} ({kind:?}): {what}");
-        let request = Request::record(origin.to_owned(), kind, what);
+        let request = Request::Record {
+            origin: origin.to_owned(),
+            kind,
+            what,
+        };
         let calls = self.calls.clone();
         process::spawn(async move {
             let reason = match calls.call(request, None).await {

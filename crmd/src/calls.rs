@@ -1,11 +1,8 @@
 //! Requests to the core on behalf of a caller, and the wait for its answer.
 
 use crate::events::{Event, Events};
-use crmd_core::{
-    input::ClientId,
-    request::{Refusal, RefusalKind},
-    v2::{Request as CoreRequest, Response as CoreResponse},
-};
+use crmd_core::input::ClientId;
+use protocol::request::{Refusal, RefusalKind, Request as CoreRequest, Response as CoreResponse};
 use std::{
     sync::{
         Arc,

@@ -1,7 +1,7 @@
 //! Watches the carriers and addresses of this host's network interfaces through rtnetlink(7), and tells the core of every change.
 
 use crate::events::{Event, Events};
-use crmd_core::{host::HostEvent, v2::Input};
+use crmd_core::{host::HostEvent, input::Input};
 use nix::{
     errno::Errno,
     ifaddrs, libc,

@@ -5,13 +5,11 @@
 use crate::{links::Links, local_server::Client, peer_host::Host};
 use cib::agents::{Agent, Capability};
 use connections::{Connection, List, Snapshot, Store};
-use crmd_core::{
-    command::AgentAction,
+use protocol::{
+    action::AgentAction,
+    calls::{Answer, ToMember},
     ids::NodeName,
-    v2::{
-        Request, Response,
-        calls::{Answer, ToMember},
-    },
+    request::{Request, Response},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -101,7 +99,11 @@ impl ListSender {
             return true;
         };
         let name = connections::LACK.to_owned();
-        let request = Request::attribute(self.own.clone(), name, Some(lack));
+        let request = Request::Attribute {
+            node: self.own.clone(),
+            name,
+            value: Some(lack),
+        };
         let answer = self.client.calls.call(request, None).await;
         !matches!(answer, Ok(Response::Refused(_)))
     }
@@ -150,7 +152,10 @@ async fn send(links: Links, peer: String, mut lists: watch::Receiver<Lists>) {
             let Some(channel) = channel else {
                 return;
             };
-            let call = ToMember::keep_connections(*address, list.to_string());
+            let call = ToMember::KeepConnections {
+                address: *address,
+                list: list.to_string(),
+            };
             let answer = transport::calls::call::<Answer>(channel, &call).await;
             if let Err(status) = answer {
                 tracing::debug!("{peer} has not taken the connections to {address}: {status}");

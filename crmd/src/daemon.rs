@@ -40,18 +40,16 @@ use crate::{
     watchdog::{Watchdog, resets_within_ms},
     wire::Wire,
 };
-use crmd_core::{
-    Identity as CoreIdentity, Node,
-    entry::Member,
-    ids::{Life, NodeName},
-    journal::JournalRecord,
-    level::Level,
-    settings::Settings,
-    v2::Input,
-};
+use crmd_core::{Identity as CoreIdentity, Node, input::Input, journal::JournalRecord};
 use ocf_runner::Runner;
 use openraft::SnapshotPolicy;
 use proto::{PROTOCOL_VERSION, peer::Hello, tasks::dispatcher_server::DispatcherServer};
+use protocol::{
+    ids::{Life, NodeName},
+    level::Level,
+    member::Member,
+    settings::Settings,
+};
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 use tokio::{
     sync::{mpsc, watch},
@@ -640,7 +638,7 @@ impl Start<'_> {
         let joins = JoinService::new(
             config,
             VERSION,
-            Level::ONE.number(),
+            Level::OLDEST_SERVED.number(),
             self.members.clone(),
             admissions,
         );

@@ -28,11 +28,11 @@ use crate::{
 };
 use crmd_core::{
     Node,
-    command::Severity,
-    input::ClientId,
-    sides::Standing,
-    v2::{Command, Entry, FenceOrder, Input, Response},
+    command::{Command, Severity},
+    entry::Entry,
+    input::{ClientId, Input},
 };
+use protocol::{request::Response, sides::Standing};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use tokio::sync::{oneshot, watch};
 use transport::{life, members::Members, net::Network};
@@ -238,7 +238,7 @@ impl Driver {
                 reply,
             } => {
                 self.clients.insert(client, reply);
-                let input = Input::client(client, request);
+                let input = Input::Client { client, request };
                 self.handle(input);
             }
             Event::Decided {
@@ -253,7 +253,11 @@ impl Driver {
                     }
                     self.effects.inputs.decided(run, input);
                 }
-                self.handle(Input::scheduled(run, decision, Some(Box::new(causes))));
+                self.handle(Input::Scheduled {
+                    run,
+                    decision,
+                    causes: Some(Box::new(causes)),
+                });
             }
             Event::Complaint { exec, lines } => {
                 if let Some(flight) = &mut self.effects.flight {
@@ -262,7 +266,7 @@ impl Driver {
             }
             Event::ClientGone { client } => {
                 if self.clients.remove(&client).is_some() {
-                    self.handle(Input::client_gone(client));
+                    self.handle(Input::ClientGone { client });
                 }
             }
             Event::Successor { successor, reply } => {
@@ -296,8 +300,6 @@ impl Driver {
                     entry,
                     Entry::MemberAdded(_)
                         | Entry::MemberMoved(_)
-                        | Entry::MemberJoined(_)
-                        | Entry::MemberReaddressed(_)
                         | Entry::MemberRemoved { .. }
                         | Entry::TokenUsed { .. }
                         | Entry::TokenMade { .. }
@@ -409,10 +411,7 @@ impl Driver {
                 order,
                 without,
                 is_resumed,
-                extension,
-                ..
             } => {
-                let order = FenceOrder::joined(order, extension);
                 effects.fencing.execute(order, without, is_resumed);
             }
             Command::Sides(standing) => {
@@ -439,7 +438,6 @@ impl Driver {
             }
             Command::Exit { reason, .. } => self.ending = Some(Ending::Left(reason)),
             Command::Log { severity, text, .. } => log(severity, &text),
-            other => self.ending = Some(Ending::Broken(format!("cannot carry out {other:?}"))),
         }
     }
 

@@ -4,9 +4,12 @@ use cib::Element;
 use crmd_core::{
     Successor,
     command::{ExecId, RunId},
-    input::ClientId,
+    input::{ClientId, Input},
     metrics::Figures,
-    v2::{Input, NodeView, Request, Response},
+};
+use protocol::{
+    request::{Request, Response},
+    view::NodeView,
 };
 use scheduler::Decision;
 use tokio::sync::{mpsc, oneshot, watch};

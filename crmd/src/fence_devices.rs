@@ -3,11 +3,9 @@
 //! fencing daemon whether the device works. A file in the run directory, which a reboot empties, records that
 //! this node monitors it.
 
-use crmd_core::{
-    command::AgentAction,
-    input::{AgentOutcome, ExecStatus},
-};
+use crmd_core::input::{AgentOutcome, ExecStatus};
 use proto::fencing::{MonitorReply, MonitorRequest, fencing_client::FencingClient};
+use protocol::action::AgentAction;
 use std::{
     fs, io,
     path::PathBuf,

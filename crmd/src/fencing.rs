@@ -1,20 +1,14 @@
 //! Asks this node's fencing daemon to carry out fencing whose intent is committed.
 
-use crate::{
-    compat,
-    events::{Event, Events},
-};
+use crate::events::{Event, Events};
 use cib::fencing::Action;
-use crmd_core::{
-    entry::Grade,
-    ids::NodeName,
-    input::{DeviceSays, FenceOutcome},
-    v2::{
-        FenceOrder, Input,
-        calls::{Answer, ToFencer},
-    },
-};
+use crmd_core::input::{DeviceSays, FenceOutcome, Input};
 use proto::fencing::{HistoryRequest, PowerRequest, fencing_client::FencingClient};
+use protocol::{
+    calls::{Answer, ToFencer},
+    fencing::{FenceOrder, Grade},
+    ids::NodeName,
+};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tonic::transport::Channel;
@@ -73,7 +67,7 @@ impl Fencing {
             // A closed queue means that the daemon is stopping.
             let _ = this
                 .events
-                .send(Event::Input(Input::fence_done(intent, outcome)));
+                .send(Event::Input(Input::FenceDone { intent, outcome }));
         });
     }
 
@@ -87,10 +81,10 @@ impl Fencing {
         while let Ok(works) = timeout_at(end, self.works_on(&order.target)).await {
             if works == Some(true) {
                 end = end.max(Instant::now() + Duration::from_millis(GOES_ON_MS));
-                let _ = self.events.send(Event::Input(Input::fence_goes_on(
-                    order.intent.clone(),
-                    2 * GOES_ON_MS,
-                )));
+                let _ = self.events.send(Event::Input(Input::FenceGoesOn {
+                    intent: order.intent.clone(),
+                    within_ms: 2 * GOES_ON_MS,
+                }));
             }
             sleep_until(end.min(Instant::now() + ASK_AGAIN)).await;
             if Instant::now() >= end {
@@ -124,7 +118,7 @@ impl Fencing {
             // A closed queue means that the daemon is stopping.
             let _ = this
                 .events
-                .send(Event::Input(Input::power_said(peer, said)));
+                .send(Event::Input(Input::PowerSaid { peer, said }));
         });
     }
 
@@ -163,15 +157,14 @@ impl Fencing {
                 return FenceOutcome::Unreachable { reason };
             }
         };
-        let call = ToFencer::fence(order.clone(), without.clone(), is_resumed);
-        let answer = match calls::call(channel.clone(), &call).await.transpose() {
-            Some(answer) => answer,
-            None => compat::execute(channel, order, &without, is_resumed).await,
-        };
-        answer.map_or_else(
-            |status| failed(status.message().to_owned()),
-            |answer| self.outcome(answer),
-        )
+        match calls::call(channel, &ToFencer::fence(order, without, is_resumed)).await {
+            Ok(Some(answer)) => self.outcome(answer),
+            Ok(None) => failed(
+                "the fencing daemon is of an earlier release: run systole cluster restart"
+                    .to_owned(),
+            ),
+            Err(status) => failed(status.message().to_owned()),
+        }
     }
 
     fn outcome(&self, answer: Answer) -> FenceOutcome {

@@ -5,6 +5,8 @@
 
 mod clock;
 pub(crate) mod exchange;
+mod observer;
+mod outcomes;
 mod signs;
 mod writer;
 
@@ -13,11 +15,12 @@ pub(crate) use writer::Tape;
 use cib::Element;
 use crmd_core::{
     Node,
-    command::{ExecId, Severity},
-    ids::Now,
-    v2::{Command, Input},
+    command::{Command, ExecId, Severity},
+    input::Input,
 };
-use recorder::{Observer, What};
+use observer::Observer;
+use protocol::ids::Now;
+use recorder::What;
 use writer::{Job, State};
 
 /// How often a node repeats what it runs, in milliseconds.

@@ -10,10 +10,8 @@ use crate::{
     raft_net::RaftNet,
     set_aside,
 };
-use crmd_core::{
-    generation,
-    ids::{RaftId, Term},
-};
+use crmd_core::generation;
+use protocol::ids::{RaftId, Term};
 use std::{
     io,
     path::Path,

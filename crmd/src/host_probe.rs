@@ -2,8 +2,9 @@
 //! and supervisor, all at once, on every address (safety.md, 3).
 
 use crate::events::{Event, Events};
-use crmd_core::{entry::Ports, ids::NodeName, input::HostFinding, v2::Input};
+use crmd_core::input::{HostFinding, Input};
 use futures::future::join_all;
+use protocol::{ids::NodeName, member::Ports};
 use std::{
     io::ErrorKind,
     net::{IpAddr, SocketAddr},
@@ -53,7 +54,7 @@ pub(crate) fn probe(
         let finding = find(&*network, &targets, Duration::from_millis(deadline_ms)).await;
         tracing::info!(%peer, ?finding, "probed the host for daemons that still answer");
         // A closed queue means that the daemon is stopping.
-        let _ = events.send(Event::Input(Input::host_probed(peer, finding)));
+        let _ = events.send(Event::Input(Input::HostProbed { peer, finding }));
     });
 }
 

@@ -6,11 +6,10 @@ use crate::{
     calls::Calls,
     events::Event,
 };
-use crmd_core::{
-    Successor,
-    entry::{Member as CoreMember, Ports as CorePorts},
-    state::Replicated,
-    v2::{Request, Response},
+use crmd_core::{Successor, state::Replicated};
+use protocol::{
+    member::{Member as CoreMember, Ports as CorePorts},
+    request::{Request, Response},
 };
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -22,7 +21,7 @@ use transport::{
     members::{self, List, Members},
 };
 
-/// Pause before sending a key again that the cluster did not record; its coordinator may run an older version.
+/// Pause before sending a key again that the cluster did not record.
 const TELL_AGAIN: Duration = Duration::from_secs(10);
 
 /// Passes requests to join and leave on to the core.
@@ -53,25 +52,25 @@ impl Admissions {
 impl Admission for Admissions {
     async fn remove(&self, named: &Named) -> Result<(), String> {
         let node = named.node.as_str().into();
-        match self.call(Request::remove_member(node)).await? {
+        match self.call(Request::RemoveMember { node }).await? {
             Response::Refused(refusal) => Err(refusal.text),
             _ => Ok(()),
         }
     }
 
     async fn admit(&self, applicant: Applicant) -> Result<Admitted, String> {
-        let request = Request::join(
-            applicant.digest,
-            applicant.key,
-            applicant.node.as_str().into(),
-            applicant
+        let request = Request::Join {
+            digest: applicant.digest,
+            key: applicant.key,
+            node: applicant.node.as_str().into(),
+            addresses: applicant
                 .addresses
                 .iter()
                 .map(ToString::to_string)
                 .collect(),
-            to_core(applicant.ports),
-            applicant.witness,
-        );
+            ports: to_core(applicant.ports),
+            witness: applicant.witness,
+        };
         match self.call(request).await? {
             Response::Joined {
                 member, members, ..
@@ -102,7 +101,7 @@ impl Tokens for Admissions {
 
     async fn record(&self, digest: String, valid: Duration) -> Result<(), String> {
         let valid_s = valid.as_secs();
-        match self.call(Request::make_token(digest, valid_s)).await? {
+        match self.call(Request::MakeToken { digest, valid_s }).await? {
             Response::Refused(refusal) => Err(refusal.text),
             _ => Ok(()),
         }
@@ -148,14 +147,14 @@ pub(crate) async fn tell_key(named: Named, members: Members, calls: Calls) {
         own.is_some_and(|m| m.key.is_none())
     };
     while lists.wait_for(unknown).await.is_ok() {
-        let request = Request::join(
-            String::new(),
-            named.key.clone(),
-            named.node.as_str().into(),
-            Vec::new(),
-            CorePorts::default(),
-            false,
-        );
+        let request = Request::Join {
+            digest: String::new(),
+            key: named.key.clone(),
+            node: named.node.as_str().into(),
+            addresses: Vec::new(),
+            ports: CorePorts::default(),
+            witness: false,
+        };
         let answer = calls.call(request, None).await;
         tracing::debug!(?answer, "told the cluster this node's key");
         let known = lists.wait_for(|list| !unknown(list));

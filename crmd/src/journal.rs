@@ -8,9 +8,10 @@
 mod file;
 
 use crate::remains::{self, Remains};
-use crmd_core::{command::ExecId, ids::Life, journal::JournalRecord};
+use crmd_core::{command::ExecId, journal::JournalRecord};
 use file::JournalFile;
 use process::Group;
+use protocol::ids::Life;
 use serde::{Deserialize, Serialize};
 use std::{
     fs, io,
@@ -304,7 +305,7 @@ fn to_text(line: &Line) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crmd_core::command::AgentAction;
+    use protocol::action::AgentAction;
     use std::collections::BTreeMap;
 
     fn life(number: u64) -> Life {

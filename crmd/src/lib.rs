@@ -1,7 +1,7 @@
 //! The node daemon: connects the pure core in `crmd-core` to the network, Raft, the disk and signals.
 //!
-//! Code here only translates: an event becomes an [`crmd_core::v2::Input`], and each
-//! [`crmd_core::v2::Command`] is carried out in order (`driver`). The core makes the decisions.
+//! Code here only translates: an event becomes an [`crmd_core::input::Input`], and each
+//! [`crmd_core::command::Command`] is carried out in order (`driver`). The core makes the decisions.
 
 mod acl;
 mod agents;
@@ -11,7 +11,6 @@ mod calls;
 mod carried;
 mod carriers;
 mod cib_file;
-mod compat;
 mod connection_lists;
 mod corosync_conf;
 pub mod daemon;
@@ -59,6 +58,7 @@ mod set_aside;
 mod sides;
 mod state_machine;
 mod storage_watch;
+mod stored;
 mod takeover;
 mod tasks;
 mod threads;
@@ -67,11 +67,11 @@ mod watchdog;
 mod wire;
 
 use clap::Parser;
-pub use crmd_core::software::{DC_VERSION, OF_COORDINATOR, STACK};
 use daemon::{Daemon, StartError};
 pub use events::Ending;
 use events::{Event, Events};
 pub use local_server::Client;
+pub use protocol::software::{DC_VERSION, OF_COORDINATOR, STACK};
 use std::{ffi::OsString, path::PathBuf, process::ExitCode, time::Duration};
 use tokio::{
     signal::unix::{SignalKind, signal},

@@ -7,10 +7,9 @@ use crate::{
     flight::Tape,
     links::{LinkState, Links},
 };
-use crmd_core::{
+use protocol::{
     ids::NodeName,
-    request::PRIVATE,
-    v2::{Request, Response},
+    request::{PRIVATE, Request, Response},
 };
 use recorder::What;
 use std::time::Duration;
@@ -35,11 +34,11 @@ pub(crate) async fn tell(own: NodeName, links: Links, calls: Calls, tape: Option
         if !lasts || said.as_ref() == Some(&now) {
             continue;
         }
-        let request = Request::attribute(
-            own.clone(),
-            format!("{PRIVATE}{}", links_down::ATTRIBUTE),
-            now.clone(),
-        );
+        let request = Request::Attribute {
+            node: own.clone(),
+            name: format!("{PRIVATE}{}", links_down::ATTRIBUTE),
+            value: now.clone(),
+        };
         match calls.call(request, None).await {
             Ok(Response::Refused(_)) => {}
             Ok(_) => said = Some(now),
@@ -81,7 +80,7 @@ mod tests {
         let list = links_down::written([("web/01", 1)].into_iter()).unwrap();
         let attributes = [("alpha".into(), links_down::ATTRIBUTE.to_owned(), list)];
         let reports =
-            crmd_core::v2::Reports::from_private_attributes(&Default::default(), &attributes);
+            protocol::reports::Reports::from_private_attributes(&Default::default(), &attributes);
         let links = reports.links_down.iter();
         let links = Vec::from_iter(links.map(|it| (&*it.node, &*it.peer, it.link)));
         assert_eq!(links, [("alpha", "web/01", 1)]);

@@ -11,12 +11,12 @@ use crate::{
     raft_types::PeerNode,
     wire::Wire,
 };
-use crmd_core::{
-    entry::Member,
-    ids::{NodeName, RaftId},
-    v2::{Input, Message},
-};
+use crmd_core::{input::Input, message::Message};
 use prost::bytes::Bytes;
+use protocol::{
+    ids::{NodeName, RaftId},
+    member::Member,
+};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicU64},
@@ -208,10 +208,10 @@ impl Links {
             let event = match news {
                 News::Closed => {
                     tracing::info!(%peer, "the peer closed the last connection");
-                    Event::Input(Input::link_closed(peer))
+                    Event::Input(Input::LinkClosed { peer })
                 }
-                News::Disowned => Event::Input(Input::disowned(peer)),
-                News::Stranger(id) => Event::Input(Input::met_stranger(id)),
+                News::Disowned => Event::Input(Input::Disowned { by: peer }),
+                News::Stranger(id) => Event::Input(Input::MetStranger { id }),
             };
             // A closed queue means that the daemon is stopping.
             let _ = events.send(event);

@@ -10,16 +10,15 @@ use crate::{
     threads,
 };
 use cib::{Element, xpath::check_cheap};
-use crmd_core::{
-    request,
-    v2::{Request as CoreRequest, Response as CoreResponse},
-    view::NodeView,
-};
 use futures::{Stream, StreamExt};
 use proto::local::{
     CallReply, CallRequest, Document, MembersReply, MembersRequest, QueryRequest, RecordedReply,
     RecordedRequest, StateReply, StateRequest, WatchRequest,
     local_server::{Local, LocalServer},
+};
+use protocol::{
+    request::{Request as CoreRequest, Response as CoreResponse},
+    view::NodeView,
 };
 use recorder::{Question, ledger::STOP_REQUEST};
 use std::{path::PathBuf, pin::Pin, sync::Arc, time::Duration};
@@ -88,28 +87,11 @@ impl Client {
         self.calls.call(request, Some(limit)).await
     }
 
-    /// The released form of [`Self::request`].
-    ///
-    /// # Errors
-    /// The daemon has stopped or is stopping.
-    pub async fn call(
-        &self,
-        request: request::Request,
-        limit: Duration,
-    ) -> Result<request::Response, Status> {
-        let answer = self.request(request.into(), limit).await?.released();
-        answer.ok_or_else(|| Status::internal("the answer has no released form"))
-    }
-
     /// Returns the node's own state.
     ///
     /// # Errors
     /// The daemon has stopped or is stopping.
     pub async fn view(&self) -> Result<NodeView, Status> {
-        self.view_with_reports().await.map(NodeView::from)
-    }
-
-    async fn view_with_reports(&self) -> Result<crmd_core::v2::NodeView, Status> {
         let (reply, answer) = oneshot::channel();
         self.calls.send(Event::View { reply })?;
         let mut view = answer.await.map_err(|_| ending())?;
@@ -432,7 +414,7 @@ impl Local for Client {
 
     async fn state(&self, request: Request<StateRequest>) -> Result<Response<StateReply>, Status> {
         let caller = transport::local::caller(request.extensions())?;
-        let mut view = self.view_with_reports().await?;
+        let mut view = self.view().await?;
         // Give the `reports` field only to root and to the daemon's own user. It names resources and fence devices that access control
         // lists may hide from other users.
         if !transport::local::is_free(&caller) {

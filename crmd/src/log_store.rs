@@ -14,7 +14,6 @@ mod copy;
 mod damage;
 mod disk;
 pub(crate) mod distrust;
-mod snapshot;
 mod space;
 mod terms;
 mod writer;
@@ -22,10 +21,10 @@ mod writer;
 use crate::{
     raft_forms::{self, HasForm},
     raft_types::{LogEntry, LogId, Snapshot, TypeConfig, Vote},
-    realtime,
+    realtime, stored,
 };
 pub(crate) use copy::LogCopy;
-use crmd_core::v2::Entry;
+use crmd_core::entry::Entry;
 pub use disk::{Disk, SimulatedDisk};
 use openraft::{
     EntryPayload, LogState, OptionalSend, RaftLogReader,
@@ -312,7 +311,7 @@ impl LogStore {
     pub(crate) async fn save_snapshot(&self, snapshot: Snapshot) -> io::Result<()> {
         let (done, written) = oneshot::channel();
         self.write(Write::Snapshot {
-            meta: snapshot::stored_meta(&snapshot).map_err(io::Error::other)?,
+            meta: stored::snapshot_meta(&snapshot).map_err(io::Error::other)?,
             data: snapshot.snapshot.clone(),
             term: term_of(snapshot.meta.last_log_id),
             done,
@@ -534,7 +533,7 @@ fn load(database: &Database, path: &Path) -> Result<Memory, OpenError> {
     }
     memory.committed = committed_within(&memory);
     if let (Some(meta), Some(data)) = (values.get(SNAPSHOT_META), values.get(SNAPSHOT_DATA)) {
-        let snapshot = snapshot::read(meta, data)
+        let snapshot = stored::read_snapshot(meta, data)
             .map_err(|source| OpenError::unreadable(path, "the snapshot".to_owned(), source))?;
         memory.snapshot = Some(snapshot);
     }
@@ -617,9 +616,9 @@ mod tests {
     pub(super) fn entry(index: u64) -> LogEntry {
         LogEntry {
             log_id: LogId::new_term_index(1, index),
-            payload: EntryPayload::Normal(Fact(crmd_core::v2::Entry::member_removed(
-                format!("node-{index}").as_str().into(),
-            ))),
+            payload: EntryPayload::Normal(Fact(crmd_core::entry::Entry::MemberRemoved {
+                node: format!("node-{index}").as_str().into(),
+            })),
         }
     }
 

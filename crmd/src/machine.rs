@@ -7,14 +7,12 @@
 pub(crate) mod clock;
 
 pub use crate::log_store::{Disk, SimulatedDisk};
-pub use crmd_core::ids::Now;
+pub use protocol::ids::Now;
 
 use clock::HostClock;
-use crmd_core::{
-    command::{AgentAction, ExecId},
-    input::AgentOutcome,
-};
+use crmd_core::{command::ExecId, input::AgentOutcome};
 use process::threads::ThreadPool;
+use protocol::action::AgentAction;
 use std::{fmt::Debug, sync::Arc};
 use tokio::task::JoinHandle;
 use transport::{

@@ -12,7 +12,6 @@ use crate::{
     raft_types::PeerNode,
     wire::{Wire, WireError},
 };
-use crmd_core::ids::RaftId;
 use health::Health;
 pub(crate) use heartbeat_channel::Answer;
 use heartbeat_channel::HeartbeatChannel;
@@ -20,6 +19,7 @@ use incoming::Incoming;
 use keeper::Keeper;
 use outbox::Outbox;
 use prost::bytes::Bytes;
+use protocol::ids::RaftId;
 use std::{
     fmt,
     sync::{

@@ -2,7 +2,6 @@
 //! nothing but the calls about a takeover is accepted on a connection before its greeting.
 
 use crate::{
-    compat,
     events::{Event, Events},
     flight::Tape,
     links::Links,
@@ -18,13 +17,7 @@ use crate::{
     tasks::TaskRunner,
     wire,
 };
-use crmd_core::{
-    generation,
-    ids::{Life, NodeName},
-    level::Level,
-    message::PeerIdentity,
-    v2::Input,
-};
+use crmd_core::{generation, input::Input, message::PeerIdentity};
 use futures::{Stream, StreamExt};
 use openraft::{
     raft::{AppendEntriesRequest, AppendError, VoteRequest, VoteResponse},
@@ -46,6 +39,10 @@ use proto::{
         reader_server::{Reader, ReaderServer},
         recorder_server::{Recorder, RecorderServer},
     },
+};
+use protocol::{
+    ids::{Life, NodeName},
+    level::Level,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -302,7 +299,7 @@ fn take(events: &Events, caller: &Caller, envelope: &Envelope) -> Result<(), Sta
     };
     let from = from.clone();
     events
-        .send(Event::Input(Input::received(from, message)))
+        .send(Event::Input(Input::Received { from, message }))
         .map_err(|_| Status::unavailable("the daemon is stopping"))
 }
 
@@ -312,14 +309,14 @@ fn greeting(from: &str, request: &Request<Hello>) -> Input {
         number: hello.life_number,
         id: hello.life_id.clone(),
     };
-    Input::greeted(
-        from.into(),
-        PeerIdentity {
+    Input::Greeted {
+        from: from.into(),
+        daemon: PeerIdentity {
             life,
             incarnation: hello.incarnation,
         },
-        wire::caller_of(request),
-    )
+        member: wire::caller_of(request),
+    }
 }
 
 impl PeerCalls {
@@ -336,7 +333,7 @@ impl PeerCalls {
         // The daemon of every release states its level.
         let level = match request.get_ref().feature_level {
             0 => 0,
-            _ => self.gate.members.feature_level(),
+            _ => wire::required_level(&self.gate.members),
         };
         if let Err(refusal) = hello::check(&self.host.hello, request.get_ref(), node, level) {
             // It calls again and again.
@@ -386,29 +383,8 @@ impl PeerCalls {
 #[tonic::async_trait]
 impl Peer for PeerCalls {
     async fn greet(&self, request: Request<Hello>) -> Result<Response<Hello>, Status> {
-        let caller = &tls::peer(request.extensions())?.named;
         self.gate.members.wait_for_list().await;
-        if !compat::uses_headers(request.get_ref()) {
-            return self.accept(&request).map(Response::new);
-        }
-        let (sides, headers) = (&self.host.sides, request.metadata());
-        sides.hear(caller, compat::report_in(headers));
-        let answer = match *request.get_ref() == Hello::default() {
-            true => match compat::call_in(headers) {
-                Some(call) => rejoin::serve(&self.host, caller, call)
-                    .await
-                    .map(|_| Hello::default()),
-                None => Ok(Hello::default()),
-            },
-            false => self.accept(&request),
-        };
-        let mut answer = answer.map(Response::new);
-        let headers = match &mut answer {
-            Ok(response) => response.metadata_mut(),
-            Err(refusal) => refusal.metadata_mut(),
-        };
-        compat::add_report(headers, &sides.report());
-        answer
+        self.accept(&request).map(Response::new)
     }
 
     type BeatsStream = Answers<Envelope>;

@@ -8,10 +8,9 @@ use cib::{
     Element,
     options::{BOOTSTRAP as SET, cluster},
 };
-use crmd_core::{
-    request::CibChange,
+use protocol::{
+    request::{CibChange, Request, Response},
     software::OF_COORDINATOR,
-    v2::{Request, Response},
 };
 
 /// Runs as long as the daemon does. `new_cluster` is the name of the cluster if this daemon is creating it.
@@ -81,7 +80,7 @@ fn request(change: &Element) -> Request {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crmd_core::software::DC_VERSION;
+    use protocol::software::DC_VERSION;
 
     fn document(set: Element) -> Element {
         let options = Element::new("crm_config").with_child(set);

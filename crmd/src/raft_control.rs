@@ -12,11 +12,10 @@ use crate::{
     takeover,
 };
 use crmd_core::{
-    command::ProposalId,
+    command::{ProposalId, Takeover},
+    entry::Entry,
     generation::Founding,
-    ids::{Index, NodeName, RaftId, Term},
-    input::ProposeError,
-    v2::{Entry, Input, Takeover},
+    input::{Input, ProposeError},
 };
 use openraft::{
     RaftMetrics, ServerState,
@@ -27,6 +26,7 @@ use openraft::{
     type_config::alias::WatchReceiverOf,
     vote::RaftLeaderId,
 };
+use protocol::ids::{Index, NodeName, RaftId, Term};
 use std::{
     collections::BTreeSet,
     sync::{
@@ -326,7 +326,7 @@ fn explain(error: ClientWriteError<TypeConfig>) -> ProposeError {
 
 fn send_outcome(events: &Events, proposal: ProposalId, result: Result<Index, ProposeError>) {
     // A closed queue means that the daemon is stopping.
-    let _ = events.send(Event::Input(Input::proposed(proposal, result)));
+    let _ = events.send(Event::Input(Input::Proposed { proposal, result }));
 }
 
 /// What the core was last told.
@@ -356,7 +356,7 @@ async fn watch(
             }
             let end @ (term, index) = log_end();
             let has_moved = std::mem::replace(&mut reported_end, end) != end;
-            let moved = has_moved.then_some(Input::log_ends(term, index));
+            let moved = has_moved.then_some(Input::LogEnds { term, index });
             for input in moved.into_iter().chain(news(&mut last, &now, &me)) {
                 let _ = events.send(Event::Input(input));
             }
@@ -376,13 +376,13 @@ fn news(last: &mut LastReported, now: &RaftMetrics<TypeConfig>, me: &NodeName) -
     if *voters != last.voters {
         last.voters.clone_from(voters);
         let voters = voters.clone();
-        inputs.push(Input::voters_in_log(voters));
+        inputs.push(Input::VotersInLog { voters });
     }
     let (term, leader) = (now.current_term, leader_name(now, me));
     if (term, &leader) != (last.term, &last.leader) {
         last.term = term;
         last.leader = leader.clone();
-        inputs.push(Input::leader(term, leader));
+        inputs.push(Input::Leader { term, leader });
     }
     // A new leader's first entry has its term. Once that is applied, so is everything before it.
     let applied_own = now
@@ -395,7 +395,7 @@ fn news(last: &mut LastReported, now: &RaftMetrics<TypeConfig>, me: &NodeName) -
     }
     if leads && applied_own && last.ready != term {
         last.ready = term;
-        inputs.push(Input::leader_ready(term));
+        inputs.push(Input::LeaderReady { term });
     }
     inputs
 }

@@ -4,11 +4,11 @@
 //! Must never rename, remove or reorder a field (`crmd/releases/README.md`).
 
 use crate::raft_types::{self as raft, Fact, PeerNode, TypeConfig};
-use crmd_core::ids::{Index, RaftId, Term};
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use protocol::ids::{Index, RaftId, Term};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -17,7 +17,6 @@ use crate::{
     raft_timers::Pace,
     raft_types::{NOBODY, PeerNode, Snapshot, TypeConfig, Vote},
 };
-use crmd_core::ids::RaftId;
 use openraft::{
     OptionalSend, RaftNetworkFactory, RaftNetworkV2,
     errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
@@ -28,6 +27,7 @@ use openraft::{
     },
 };
 use proto::peer::{RaftMessage, raft_client::RaftClient};
+use protocol::ids::RaftId;
 use std::{future::Future, sync::atomic::Ordering, time::Duration};
 use tokio::time::{error::Elapsed, timeout};
 use tonic::{Response, Status, transport::Channel};
@@ -40,7 +40,7 @@ pub(crate) const CHUNK_BYTES: usize = 256 * 1024;
 /// Largest message between members: an entry may carry a whole configuration.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 64 * 1024 * 1024;
 
-/// Asks for a log only if its owner trusts it. Release 0.2.0 ignores that.
+/// Asks for a log only if its owner trusts it.
 pub(crate) const ONLY_IF_TRUSTED: &[u8] = b"trusted";
 
 /// How long a member may take to say where it stands.

@@ -10,8 +10,8 @@
 //! Must never stand for election without asking first, while the disk is in trouble, or before the core allows it.
 
 use crate::{raft_types::TypeConfig, state_machine::Raft};
-use crmd_core::ids::RaftId;
 use openraft::{RaftMetrics, ServerState, async_runtime::watch::WatchReceiver, errors::Fatal};
+use protocol::ids::RaftId;
 use rand::RngExt as _;
 use std::{
     sync::{

@@ -1,12 +1,12 @@
 //! The types used with openraft. Leader ids follow standard Raft (`leader_id_std`): at most one leader per
 //! term, so the term alone tells which coordinator is the newer one (safety.md, 7).
 
-use crmd_core::{
-    entry::{Member, Ports},
-    ids::RaftId,
-    v2::Entry as FactEntry,
-};
+use crmd_core::entry::Entry as FactEntry;
 use openraft::{impls::leader_id_std, type_config::alias};
+use protocol::{
+    ids::RaftId,
+    member::{Member, Ports},
+};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -80,7 +80,13 @@ mod tests {
     #[test]
     fn an_entry_is_logged_without_its_content() {
         let patch = r#"<nvpair name="password" value="hunter2"/>"#.to_owned();
-        let change = FactEntry::cib(Vec::new(), patch, String::new(), Vec::new(), String::new());
+        let change = FactEntry::Cib {
+            requests: Vec::new(),
+            patch,
+            digest: String::new(),
+            records: Vec::new(),
+            origin: String::new(),
+        };
         assert_eq!(Fact(change).to_string(), "Cib");
     }
 }

@@ -12,8 +12,8 @@ use crate::{
     wire::Wire,
 };
 use choice::{Lack, Standing};
-use crmd_core::ids::RaftId;
 use futures::future::{join_all, select_ok};
+use protocol::ids::RaftId;
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,

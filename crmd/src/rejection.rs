@@ -5,7 +5,7 @@
 //! answered, so this knowledge only ever refuses a takeover, and decides nothing else.
 
 use crate::wire::WireError;
-use crmd_core::{
+use protocol::{
     request::{Refusal, RefusalKind},
     view::{Concern, NodeView, TakeoverView},
 };
@@ -126,6 +126,6 @@ mod tests {
 
     #[test]
     fn the_tools_take_the_concern_of_the_core_for_a_rejection() {
-        assert_eq!(crmd_core::view::REJECTED, REJECTED);
+        assert_eq!(protocol::view::REJECTED, REJECTED);
     }
 }

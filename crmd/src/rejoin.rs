@@ -4,9 +4,9 @@
 //! survivor join another cluster.
 
 use crate::{events::Event, join::Admissions, peer_host::Host};
-use crmd_core::{
+use protocol::{
+    calls::{Answer, ToMember},
     sides::INVITATION_FILE,
-    v2::calls::{Answer, ToMember},
 };
 use rustix::process::{Pid, Signal, kill_process};
 use std::time::Duration;
@@ -28,7 +28,9 @@ pub(crate) async fn serve(host: &Host, caller: &Named, call: ToMember) -> Result
     members.wait_for_list().await;
     if let ToMember::ExchangeSides { report, .. } = call {
         host.sides.hear(caller, report);
-        return Ok(Answer::side(host.sides.report()));
+        return Ok(Answer::Side {
+            report: host.sides.report(),
+        });
     }
     if let ToMember::KeepConnections { address, list, .. } = call {
         return crate::connection_lists::keep(host, caller, address, list).await;

@@ -1,8 +1,8 @@
 //! The processes that a failed or interrupted operation has left behind, and that may still change its resource (safety.md, 38).
 
 use crate::threads;
-use crmd_core::command::AgentAction;
 use process::{Group, remains::Process};
+use protocol::action::AgentAction;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, time::Duration};
 

@@ -2,14 +2,14 @@
 
 use crate::{calls::ending, local_server::Client, raft_net::MAX_MESSAGE_BYTES, threads};
 use cib::Element;
-use crmd_core::{
-    Node,
-    disclosure::{self, Disclosure},
-    entry::Member,
-};
+use crmd_core::Node;
 use proto::{
     peer::{ReadRequest, reader_client::ReaderClient},
     tasks::{Task, task::Kind},
+};
+use protocol::{
+    disclosure::{self, Disclosure},
+    member::Member,
 };
 use std::{
     fs,

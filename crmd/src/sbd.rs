@@ -2,7 +2,7 @@
 
 use crate::events::{Event, Events};
 use ::sbd::{Listener, NEEDED_FILE, PID_FILE, Probe};
-use crmd_core::{entry::SbdDaemon, v2::Input};
+use crmd_core::{entry::SbdDaemon, input::Input};
 use std::{
     fs,
     path::Path,

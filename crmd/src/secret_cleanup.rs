@@ -6,7 +6,7 @@
 
 use crate::{events::Event, local_server::Client, threads};
 use cib::Element;
-use crmd_core::{
+use protocol::{
     disclosure::{Disclosure, refers_to},
     ids::NodeName,
 };
@@ -110,7 +110,8 @@ fn surplus(
     now_s: i64,
 ) -> BTreeSet<PathBuf> {
     let disclosure = Disclosure::of(whole, now_s);
-    let knows_references = disclosure.is_completed_by(own, briefing);
+    // The document has stars in place of most references, so only the briefing can name all the files.
+    let knows_references = cib::remote::SecretFileParameter::cib_has_complete_list(briefing);
     files.retain(|file| {
         let name = file
             .file_name()

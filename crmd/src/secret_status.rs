@@ -4,10 +4,9 @@
 
 use crate::{events::Snapshot, local_server::Client};
 use cib::{Element, remote::SecretFileParameter, secrets, store::read_secret};
-use crmd_core::{
+use protocol::{
     ids::NodeName,
-    request::PRIVATE,
-    v2::{Request, Response},
+    request::{PRIVATE, Request, Response},
     view::MISSING_SECRETS,
 };
 use std::{
@@ -56,11 +55,11 @@ pub(crate) async fn tell(own: NodeName, dir: PathBuf, client: Client) {
         let now = missing(&dir, &wanted);
         let lasts = seen.replace(now.clone()) == Some(now.clone());
         if lasts && said.as_ref() != Some(&now) {
-            let request = Request::attribute(
-                own.clone(),
-                format!("{PRIVATE}{MISSING_SECRETS}"),
-                now.clone(),
-            );
+            let request = Request::Attribute {
+                node: own.clone(),
+                name: format!("{PRIVATE}{MISSING_SECRETS}"),
+                value: now.clone(),
+            };
             match client.calls.call(request, None).await {
                 Ok(Response::Refused(_)) => {}
                 Ok(_) => said = Some(now),

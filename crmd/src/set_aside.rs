@@ -8,7 +8,7 @@ use crate::{
     machine::Work,
 };
 use cib::{Element, Version};
-use crmd_core::v2::Input;
+use crmd_core::input::Input;
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -65,7 +65,7 @@ pub(crate) async fn report(dir: PathBuf, work: Work, events: Events) {
             .unwrap_or_default();
         let is_last = patches.is_empty();
         if events
-            .send(Event::Input(Input::set_aside(patches)))
+            .send(Event::Input(Input::SetAside { patches }))
             .is_err()
             || is_last
         {

@@ -6,12 +6,12 @@ use crate::{
     events::{Event, Events},
     machine::Work,
 };
-use crmd_core::{
-    entry::Member,
-    sides::{MEMORY_FILE, Memory, Report, Speaker, Standing},
-    v2::Input,
-};
+use crmd_core::input::Input;
 use futures::future::join_all;
+use protocol::{
+    member::Member,
+    sides::{MEMORY_FILE, Memory, Report, Speaker, Standing},
+};
 use std::{io::ErrorKind, time::Duration};
 use tokio::{
     sync::watch,
@@ -71,7 +71,7 @@ impl Sides {
         // A closed queue means that the daemon is stopping.
         let _ = self
             .events
-            .send(Event::Input(Input::side_heard(from, report)));
+            .send(Event::Input(Input::SideHeard { from, report }));
     }
 
     /// Exchanges reports with the nodes that the core names, until the daemon stops. News is told without a pause.

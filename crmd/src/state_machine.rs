@@ -10,7 +10,7 @@ use crate::{
     log_store::LogStore,
     raft_types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig},
 };
-use crmd_core::v2::{Entry, Input};
+use crmd_core::{entry::Entry, input::Input};
 use futures::{Stream, StreamExt};
 use openraft::{
     EntryPayload, OptionalSend, RaftSnapshotBuilder,
@@ -52,10 +52,10 @@ impl StateMachine {
     }
 
     fn forward_membership(&self) -> io::Result<()> {
-        self.forward(Event::Input(Input::raft_members(
-            self.membership.membership().get_joint_config().clone(),
-            self.membership.membership().non_write_voter_ids().collect(),
-        )))
+        self.forward(Event::Input(Input::RaftMembers {
+            voters: self.membership.membership().get_joint_config().clone(),
+            learners: self.membership.membership().non_write_voter_ids().collect(),
+        }))
     }
 
     fn apply_one(&mut self, id: LogId, payload: Payload) -> io::Result<()> {
@@ -69,7 +69,10 @@ impl StateMachine {
                 Entry::Blank
             }
         };
-        self.forward(Event::Input(Input::applied(id.index, entry)))
+        self.forward(Event::Input(Input::Applied {
+            index: id.index,
+            entry,
+        }))
     }
 }
 
@@ -124,10 +127,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             self.store.save_snapshot(snapshot).await?;
         }
         // The core must not act on a state that a crash would take back.
-        self.forward(Event::Input(Input::snapshot_installed(
-            data,
-            meta.last_log_id.map_or(0, |id| id.index),
-        )))?;
+        self.forward(Event::Input(Input::SnapshotInstalled {
+            snapshot: data,
+            index: meta.last_log_id.map_or(0, |id| id.index),
+        }))?;
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.forward_membership()

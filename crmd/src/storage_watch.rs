@@ -6,7 +6,7 @@ use crate::{
     log_store::Health,
     raft_timers::Pace,
 };
-use crmd_core::v2::Input;
+use crmd_core::input::Input;
 use std::time::Duration;
 
 /// Runs until the daemon stops. A write that takes longer than `stall` counts as trouble.
@@ -27,7 +27,10 @@ pub(crate) async fn watch(health: Health, pace: Pace, stall: Duration, events: E
             .or_else(|| stalled.map(|_| slow_words(stall)));
         if trouble != last_trouble {
             last_trouble.clone_from(&trouble);
-            if events.send(Event::Input(Input::storage(trouble))).is_err() {
+            if events
+                .send(Event::Input(Input::Storage { trouble }))
+                .is_err()
+            {
                 return;
             }
         }

@@ -14,9 +14,8 @@ use crate::{
     state_machine::Raft,
 };
 use crmd_core::{
+    command::Takeover,
     generation::{self, Founding},
-    ids::{RaftId, Term},
-    v2::Takeover,
 };
 use openraft::{
     RaftNetworkFactory, RaftNetworkV2,
@@ -25,6 +24,7 @@ use openraft::{
     network::RPCOption,
     raft::{AppendEntriesRequest, VoteRequest, VoteResponse},
 };
+use protocol::ids::{RaftId, Term};
 use std::{collections::BTreeMap, time::Duration};
 
 /// Upper bound of the random jump in terms. Two leaders must never share a term. If both halves of a cluster come to lead

@@ -15,15 +15,14 @@ use crate::{
     local_server::{Client, signed},
     threads,
 };
-use crmd_core::{
-    record::RecordKind,
-    request::RefusalKind,
-    v2::{Request as CoreRequest, Response as CoreResponse},
-};
 use futures::future::join_all;
 use proto::tasks::{
     DispatchReply, DispatchRequest, Nothing, Outcome, Task, dispatcher_server::Dispatcher, outcome,
     performer_client::PerformerClient, task::Kind,
+};
+use protocol::{
+    record::RecordKind,
+    request::{RefusalKind, Request as CoreRequest, Response as CoreResponse},
 };
 use std::{collections::BTreeSet, error::Error as _, time::Duration};
 use tokio::time::{sleep, timeout};
@@ -102,7 +101,11 @@ impl TaskDispatcher {
 
     /// Waits until the line is committed.
     async fn record(&self, origin: &str, what: String) -> Result<(), Status> {
-        let request = CoreRequest::record(origin.to_owned(), RecordKind::Done, what);
+        let request = CoreRequest::Record {
+            origin: origin.to_owned(),
+            kind: RecordKind::Done,
+            what,
+        };
         let CoreResponse::Refused(refusal) = self.client.calls.call(request, None).await? else {
             return Ok(());
         };

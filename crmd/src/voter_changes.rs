@@ -5,8 +5,8 @@ use crate::{
     raft_types::{Membership, PeerNode, StoredMembership},
     state_machine::Raft,
 };
-use crmd_core::{entry::Member, ids::RaftId};
 use openraft::{ChangeMembers, EntryPayload, Precondition, async_runtime::watch::WatchReceiver};
+use protocol::{ids::RaftId, member::Member};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError},

@@ -1,16 +1,17 @@
 //! Opens connections to other members, including the greeting.
 
-use crate::{compat, sides::Sides};
-use crmd_core::{
-    entry::Member,
-    ids::RaftId,
-    v2::calls::{Answer, ToMember},
-};
+use crate::sides::Sides;
 use proto::peer::{Hello, peer_client::PeerClient};
+use protocol::{
+    calls::{Answer, ToMember},
+    ids::RaftId,
+    level::Level,
+    member::Member,
+};
 use std::{net::IpAddr, sync::Arc, time::Duration};
 use tokio::time::timeout;
 use tonic::{
-    Code, Request, Response, Status,
+    Code, Request, Status,
     metadata::{AsciiMetadataValue, BinaryMetadataValue},
 };
 use transport::{
@@ -19,7 +20,7 @@ use transport::{
     tls::{ConnectError, Connection, Connector, Target},
 };
 
-/// The header of a greeting in which the caller names its addresses and ports: JSON of [`Member`]. Older programs ignore it.
+/// The header of a greeting in which the caller names its addresses and ports: JSON of [`Member`].
 const MEMBER_HEADER: &str = "systole-member-bin";
 
 /// The header in which it names its [hardware](transport::hardware).
@@ -150,15 +151,8 @@ impl Wire {
             .connect(&member.node, &address, member.ports.crmd)
             .await
         {
-            let exchange = async {
-                if !self.exchange_sides(&connection).await? {
-                    let greeting = Request::new(Hello::default());
-                    self.greet_with_report(greeting, &connection).await?;
-                }
-                Ok::<_, Status>(())
-            };
             // The question is repeated anyway.
-            let _ = timeout(self.greet_timeout, exchange).await;
+            let _ = timeout(self.greet_timeout, self.exchange_sides(&connection)).await;
         }
     }
 
@@ -174,32 +168,16 @@ impl Wire {
         Ok(self.connector.connect(&target).await?)
     }
 
-    /// Tells this node's side of a takeover, and passes the peer's on. Returns false if the peer's version lacks that call.
-    async fn exchange_sides(&self, connection: &Connection) -> Result<bool, Status> {
-        let call = ToMember::exchange_sides(self.sides.report());
-        let answer = calls::call(connection.channel.clone(), &call).await?;
-        let Some(Answer::Side { report, .. }) = answer else {
-            return Ok(false);
+    /// Tells this node's side of a takeover, and passes the peer's on.
+    async fn exchange_sides(&self, connection: &Connection) -> Result<(), Status> {
+        let call = ToMember::ExchangeSides {
+            report: self.sides.report(),
         };
-        self.sides.hear(&connection.peer, report);
-        Ok(true)
-    }
-
-    /// Does the same for such a peer, in the headers of a greeting.
-    async fn greet_with_report(
-        &self,
-        mut greeting: Request<Hello>,
-        connection: &Connection,
-    ) -> Result<Response<Hello>, Status> {
-        compat::add_report(greeting.metadata_mut(), &self.sides.report());
-        let mut client = PeerClient::new(connection.channel.clone());
-        let answer = client.greet(greeting).await;
-        let headers = answer
-            .as_ref()
-            .map_or_else(Status::metadata, Response::metadata);
-        self.sides
-            .hear(&connection.peer, compat::report_in(headers));
-        answer
+        let answer = calls::call(connection.channel.clone(), &call).await?;
+        if let Some(Answer::Side { report }) = answer {
+            self.sides.hear(&connection.peer, report);
+        }
+        Ok(())
     }
 
     /// Waits until the node at the other end is no longer a member.
@@ -234,16 +212,15 @@ impl Wire {
         }
         // The core must know of a takeover before it learns that the peer refuses this node.
         let answer = match self.exchange_sides(connection).await {
-            Ok(true) => {
+            Ok(()) => {
                 PeerClient::new(connection.channel.clone())
                     .greet(greeting)
                     .await
             }
-            Ok(false) => self.greet_with_report(greeting, connection).await,
             Err(status) => Err(status),
         };
         let theirs = answer.map_err(|status| self.refusal(&status))?.into_inner();
-        let level = self.members.feature_level();
+        let level = required_level(&self.members);
         Ok(hello::check(&self.hello, &theirs, node, level)?)
     }
 
@@ -257,6 +234,11 @@ impl Wire {
             _ => WireError::RefusedUs(reason),
         }
     }
+}
+
+/// The feature level that another node's program must support.
+pub(crate) fn required_level(members: &Members) -> u32 {
+    members.feature_level().max(Level::OLDEST_SERVED.number())
 }
 
 impl std::fmt::Debug for Wire {

@@ -1,8 +1,8 @@
 //! Finds the kernel's own connections to the other members in the table of TCP sockets.
 
 use crate::{cannot, kernel::unless};
-use crmd_core::lockspaces::KERNEL_PORT;
 use dlm_core::health::Connections;
+use protocol::lockspaces::KERNEL_PORT;
 use std::{
     fs,
     io::{self, ErrorKind},

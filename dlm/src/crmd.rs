@@ -1,11 +1,12 @@
 //! Talks to this node's crmd. The daemon goes on with what it knows while crmd is away.
 
 use crate::Result;
-use crmd_core::{
-    lockspaces::{Report, View},
-    v2::{NodeView, Request, Response},
-};
 use proto::local::{CallRequest, MembersRequest, StateRequest, local_client::LocalClient};
+use protocol::{
+    lockspaces::{Report, View},
+    request::{Request, Response},
+    view::NodeView,
+};
 use std::{path::PathBuf, time::Duration};
 use tokio::{
     sync::watch,
@@ -111,7 +112,7 @@ async fn exchange(
     seen: Option<View>,
 ) -> Result<View> {
     let call = CallRequest {
-        request: serde_json::to_vec(&Request::lockspaces(report, seen))?,
+        request: serde_json::to_vec(&Request::Lockspaces { report, seen })?,
         timeout_ms: 0,
         origin: "root/dlm_controld".to_owned(),
     };

@@ -11,14 +11,14 @@ use crate::{
     links::{Links, News},
     store::{Journal, Store},
 };
-use crmd_core::{
-    ids::NodeName,
-    lockspaces::{Report, View},
-};
 use dlm_core::{
     driver::{Driver, Step},
     health::Health,
     plocks::{Effect, Plocks},
+};
+use protocol::{
+    ids::NodeName,
+    lockspaces::{Report, View},
 };
 use rustix::{
     system::{RebootCommand, reboot},

@@ -1,8 +1,8 @@
 //! Reads and writes the lock manager's files in configfs and sysfs.
 
 use crate::{Result, cannot};
-use crmd_core::lockspaces::NodeId;
 use dlm_core::driver::{Driver, Kernel, Shown};
+use protocol::lockspaces::NodeId;
 use rustix::io::Errno;
 use std::{
     collections::BTreeSet,

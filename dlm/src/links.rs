@@ -4,8 +4,8 @@
 //! one connection for each peer, and a new one closes the old one.
 
 use crate::Result;
-use crmd_core::{ids::NodeName, lockspaces::PLOCK_PORT};
 use dlm_core::plocks::Message;
+use protocol::{ids::NodeName, lockspaces::PLOCK_PORT};
 use std::{
     collections::BTreeMap,
     net::{IpAddr, SocketAddr},

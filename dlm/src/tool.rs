@@ -2,8 +2,8 @@
 
 use crate::{Result, crmd::Crmd, parse, store::Store, with_config};
 use clap::{Parser, Subcommand};
-use crmd_core::lockspaces::Lockspace;
 use dlm_core::{driver::Driver, plocks::Plocks};
+use protocol::lockspaces::Lockspace;
 use std::{ffi::OsString, fmt::Write, process::ExitCode};
 use transport::config::Config;
 

@@ -62,7 +62,6 @@ impl Run {
 
 /// The causes behind a decision, for programs. The decision has them only as sentences.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Causes {
     /// The nodes that are to be fenced because of a failure, each with the resource that has failed.
     pub failed_resources: BTreeMap<String, String>,

@@ -349,9 +349,7 @@ impl Driver {
                     at: UNIX_EPOCH + Duration::from_secs(self.clock.now().wall_s.unsigned_abs()),
                 };
                 let _ = failures.send((left, reason));
-            }
-            // It may hold a device's password.
-            _ => tracing::error!("the core has given a command that this daemon cannot carry out"),
+            } // It may hold a device's password.
         }
     }
 

@@ -4,8 +4,8 @@
 //! down, cut off or without a working disk, nobody can be asked, and the cluster must still be able to fence through this node: the order of a member is
 //! then carried out. In neither case does its term bar other orders.
 
-use crmd_core::view::NodeView;
 use proto::local::{StateRequest, local_client::LocalClient};
+use protocol::view::NodeView;
 use std::time::Duration;
 use stonithd_core::Request;
 use tokio::time::{sleep, timeout};

@@ -13,11 +13,6 @@ use crate::{
     secrets::{self, remotes::Permissions},
 };
 use cib::acl;
-use crmd_core::{
-    record::RecordKind,
-    request::RefusalKind,
-    v2::{Request as CoreRequest, Response as CoreResponse},
-};
 use futures::future::join_all;
 use proto::{
     fencing::{
@@ -29,6 +24,10 @@ use proto::{
         fencing_server::Fencing,
     },
     local::{CallRequest, local_client::LocalClient},
+};
+use protocol::{
+    record::RecordKind,
+    request::{RefusalKind, Request as CoreRequest, Response as CoreResponse},
 };
 use std::{collections::BTreeMap, net::IpAddr, path::Path, sync::Arc, time::Duration};
 use stonithd_core::{
@@ -157,7 +156,7 @@ impl Service {
         let user = names.map_or_else(|_| caller.uid.to_string(), |(user, _)| user);
         let (crmd, origin) = (self.crmd.clone(), format!("{user}/stonithd"));
         process::spawn(async move {
-            let request = serde_json::to_vec(&CoreRequest::record(origin, kind, what)).ok()?;
+            let request = serde_json::to_vec(&CoreRequest::Record { origin, kind, what }).ok()?;
             let call = CallRequest {
                 request,
                 ..CallRequest::default()
@@ -370,10 +369,16 @@ impl Service {
 fn core_request(ask: &AskRequest, timeout_ms: u64, caller: String) -> Result<CoreRequest, Status> {
     let target = ask.target.as_str().into();
     Ok(match ask.action.as_str() {
-        "confirm" => CoreRequest::confirm_down(target, caller),
-        "reboot" | "off" | "on" => {
-            CoreRequest::fence(target, ask.action.clone(), timeout_ms, caller)
-        }
+        "confirm" => CoreRequest::ConfirmDown {
+            target,
+            origin: caller,
+        },
+        "reboot" | "off" | "on" => CoreRequest::Fence {
+            target,
+            action: ask.action.clone(),
+            timeout_ms,
+            origin: caller,
+        },
         other => {
             return Err(Status::invalid_argument(format!(
                 "'{other}' is not one of reboot, off, on, confirm"
@@ -420,7 +425,7 @@ fn outcome(response: CoreResponse) -> Result<FenceReply, Status> {
 }
 
 /// Returns a grade's name on the wire.
-fn word(grade: crmd_core::entry::Grade) -> Result<String, Status> {
+fn word(grade: protocol::fencing::Grade) -> Result<String, Status> {
     match serde_json::to_value(grade) {
         Ok(serde_json::Value::String(word)) => Ok(word),
         _ => Err(Status::internal("a grade without a name")),

@@ -8,11 +8,14 @@ use crate::{
     pending_power_on::LeftOff,
     relayed,
 };
-use crmd_core::v2::{self, Request, Response};
 use futures::future::join_all;
 use proto::{
     fencing::{HistoryEntry, HistoryReply, HistoryRequest, fencing_client::FencingClient},
     local::{CallRequest, local_client::LocalClient},
+};
+use protocol::{
+    fencing,
+    request::{Request, Response},
 };
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use stonithd_core::{HistoryState, Input};
@@ -139,15 +142,23 @@ async fn life_of(node: &str, crmd: &LocalConnector, known: Option<u64>) -> Optio
     Some(member.life)
 }
 
-fn failure_of(life: u64, is_retried: bool, reason: &str) -> v2::LeftOff {
-    v2::LeftOff::new(life, is_retried, one_line(reason, REASON_CHARACTERS))
+fn failure_of(life: u64, is_retried: bool, reason: &str) -> fencing::LeftOff {
+    fencing::LeftOff {
+        life_number: life,
+        is_retried,
+        reason: one_line(reason, REASON_CHARACTERS),
+    }
 }
 
 /// Tells all nodes that a node is left off, or no longer, if crmd answers.
-async fn report(node: &str, failure: Option<v2::LeftOff>, crmd: &LocalConnector) {
+async fn report(node: &str, failure: Option<fencing::LeftOff>, crmd: &LocalConnector) {
     if let Ok(Some(view)) = timeout(LIMIT, relayed::view(crmd)).await {
-        let request = Request::report_left_off(view.node.as_str().into(), node.into(), failure);
-        call(crmd, &request.written_for(view.level())).await;
+        let request = Request::ReportLeftOff {
+            by: view.node.as_str().into(),
+            node: node.into(),
+            failure,
+        };
+        call(crmd, &request).await;
     }
 }
 
@@ -238,7 +249,7 @@ async fn reason_to_stay_off(
 /// Whether the cluster has ordered an "off" since then. The daemon that carried it out may have restarted.
 async fn is_off_in_log(node: &str, since_s: i64, crmd: &LocalConnector) -> bool {
     let target = Some(node.into());
-    let answer = call(crmd, &Request::fence_history(target)).await;
+    let answer = call(crmd, &Request::FenceHistory { target }).await;
     let Some(Response::FenceHistory(records)) = answer else {
         return false;
     };

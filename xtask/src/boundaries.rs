@@ -1,12 +1,22 @@
 //! Which crates may depend on which.
 
+mod folders;
+
 use crate::{
     run::{self, cargo},
     tally::Tally,
 };
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Crates that make decisions. They must be pure, so that a simulated run behaves like a real one.
-const CORES: &[&str] = &["cib", "scheduler", "crmd-core", "dlm-core", "stonithd-core"];
+const CORES: &[&str] = &[
+    "cib",
+    "scheduler",
+    "protocol",
+    "crmd-core",
+    "dlm-core",
+    "stonithd-core",
+];
 /// Crates that a core must not depend on.
 const FOREIGN: &[&str] = &[
     "tokio", "tonic", "nix", "openraft", "redb", "rand", "tracing", "process", "proto",
@@ -15,6 +25,12 @@ const FOREIGN: &[&str] = &[
 /// Checks that forbidden dependencies do not exist. The same check is made where a dependency must exist, so that a misspelt name
 /// cannot pass.
 pub(crate) fn check(tally: &mut Tally) {
+    folders::check(tally);
+    let mut known = BTreeMap::new();
+    let mut depends = |from: &'static str, on: &str| {
+        let all = known.entry(from).or_insert_with(|| dependencies(from));
+        all.as_ref().map(|all| all.contains(on))
+    };
     for core in CORES {
         for foreign in FOREIGN {
             tally.claim(
@@ -30,9 +46,6 @@ pub(crate) fn check(tally: &mut Tally) {
         );
     }
     for (from, to) in [
-        ("cib", "scheduler"),
-        ("cib", "crmd-core"),
-        ("scheduler", "crmd-core"),
         ("process", "cib"),
         ("tools", "commands"),
         ("commands", "tools"),
@@ -56,11 +69,12 @@ pub(crate) fn check(tally: &mut Tally) {
             depends(from, to) == Some(true),
         );
     }
-    for daemon in ["crmd", "dlm", "stonithd"] {
-        let users = ["systole", "tools", "commands", "lab"].map(|from| depends(from, daemon));
+    for daemon in ["crmd", "crmd-core", "dlm", "stonithd"] {
+        let users =
+            ["systole", "tools", "commands", "lab", "ocf-agents"].map(|from| depends(from, daemon));
         tally.claim(
             &format!("only the executable depends on {daemon}"),
-            users == [true, false, false, false].map(Some),
+            users == [true, false, false, false, false].map(Some),
         );
     }
     for core in ["crmd-core", "stonithd-core"] {
@@ -82,9 +96,10 @@ fn is_breakable(selection: &[&str], core: &str) -> Option<bool> {
     tree.contains(core).then(|| tree.contains("\"breakages\""))
 }
 
-/// Returns whether a crate depends on another, directly or not, or `None` if cargo failed. What only its tests use does not count.
-fn depends(from: &str, on: &str) -> Option<bool> {
+/// Returns the crates on which a crate depends, directly or not, or `None` if cargo failed. What only its tests use does not count.
+fn dependencies(of: &str) -> Option<BTreeSet<String>> {
     let mut tree = cargo(&["tree", "--locked", "-e", "normal", "--prefix", "none"]);
-    let tree = run::output(tree.args(["-p", from])).ok()?;
-    Some(tree.lines().any(|line| line.split(' ').next() == Some(on)))
+    let tree = run::output(tree.args(["-p", of])).ok()?;
+    let names = tree.lines().filter_map(|line| line.split(' ').next());
+    Some(names.map(str::to_owned).collect())
 }

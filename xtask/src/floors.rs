@@ -23,14 +23,22 @@ const CRATES: &[(&str, &[&str])] = &[
     ),
     (
         "crmd/core",
-        &["broken", "invariant", "protocol", "member", "lead", "node"],
+        &[
+            "broken",
+            "invariant",
+            "interface",
+            "stored",
+            "member",
+            "lead",
+            "node",
+        ],
     ),
 ];
 
 /// Crates without named floors, whose modules must still not import each other in a circle.
 const WITHOUT_CIRCLES: &[&str] = &[
     "crmd",
-    "systole/client",
+    "client",
     "systole/diagnosis",
     "systole/tools",
     "systole/commands",

@@ -22,9 +22,9 @@ use crate::{
     record::{PROPERTY, Record},
     scratch::{self, Locked, now_ms},
 };
-use crmd_core::copies::{self, Advice, Report};
 use ocf_runner::OcfCode;
 use process::remains::Process;
+use protocol::copies::{self, Advice, Report};
 use std::{
     mem,
     time::{Duration, Instant},

@@ -17,8 +17,8 @@ use crate::{
     record::Record,
     scratch::{self, Locked, now_ms},
 };
-use crmd_core::copies::{self, Report};
 use process::remains::Process;
+use protocol::copies::{self, Report};
 use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use serde::{Deserialize, Serialize};
 use std::{

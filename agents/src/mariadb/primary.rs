@@ -19,7 +19,7 @@ use crate::{
     record::{Nodes, Record, wall_ms},
     scratch::now_ms,
 };
-use crmd_core::copies::{Advice, Report, State};
+use protocol::copies::{Advice, Report, State};
 use std::{collections::BTreeMap, time::Duration};
 
 const SCORE: &str = "1000";

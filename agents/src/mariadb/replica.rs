@@ -20,7 +20,7 @@ use crate::{
     record::{Nodes, Record},
     scratch::now_ms,
 };
-use crmd_core::copies::{Advice, Report, State};
+use protocol::copies::{Advice, Report, State};
 use std::{
     collections::BTreeMap,
     thread,

@@ -19,7 +19,6 @@ const UNSAFE_TABLES: &str = "SELECT CONCAT(table_schema, '.', table_name, ' (', 
 /// The MariaDB of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Survey {
     /// Why the agent cannot run on this node, with the remedy.
     pub refusal: Option<String>,

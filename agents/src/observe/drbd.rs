@@ -5,7 +5,7 @@ use crate::{
     call::Call,
     programs::{self, in_seconds},
 };
-use crmd_core::copies::{Report, State};
+use protocol::copies::{Report, State};
 use std::process::Command;
 
 pub(super) fn look(call: &Call) -> Option<Report> {

@@ -1,7 +1,7 @@
 //! Reads the state of a server that `ocf:heartbeat:pgsql` runs.
 
 use crate::{call::Call, postgresql::Server, programs::in_seconds};
-use crmd_core::copies::{Report, State};
+use protocol::copies::{Report, State};
 
 /// A standby does not know whether the primary waits for it.
 pub(super) fn look(call: &Call) -> Option<Report> {

@@ -6,7 +6,7 @@ use crate::{
     programs::in_seconds,
     redis::{client::Client, info::Info, settings::Settings},
 };
-use crmd_core::copies::{Report, State};
+use protocol::copies::{Report, State};
 
 pub(super) fn look(call: &Call, cluster: &mut Cluster) -> Option<Report> {
     let settings = Settings::of_call(call);

@@ -13,7 +13,7 @@ use super::{
     state::now_ms,
 };
 use crate::programs::in_seconds;
-use crmd_core::copies::Advice;
+use protocol::copies::Advice;
 use std::collections::BTreeMap;
 
 /// How often the standbys learn how far the archive is. Each time makes the scheduler run.

@@ -23,8 +23,8 @@ use crate::{
     programs::{self, Mishap, Owner, in_seconds},
     readers,
 };
-use crmd_core::copies::{self, Advice, Report};
 use ocf_runner::OcfCode;
+use protocol::copies::{self, Advice, Report};
 use std::time::{Duration, Instant};
 
 /// With less room than this, the server may be unable to begin the next file of its log.

@@ -10,7 +10,7 @@ use super::{
     server::Server,
 };
 use crate::programs::{MOMENT, Mishap, in_seconds};
-use crmd_core::copies::Advice;
+use protocol::copies::Advice;
 use std::{fs, thread};
 
 impl Server {

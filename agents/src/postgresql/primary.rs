@@ -22,7 +22,7 @@ use crate::{
     programs::{MOMENT, in_seconds},
     record::wall_ms,
 };
-use crmd_core::copies::{Advice, Report, State};
+use protocol::copies::{Advice, Report, State};
 use std::{
     collections::BTreeMap,
     thread,

@@ -15,8 +15,8 @@ use crate::{
     programs::{self, in_seconds},
     selinux,
 };
-use crmd_core::copies::{self, Report};
 use process::remains::Process;
+use protocol::copies::{self, Report};
 use rustix::{
     fs::{Access, access},
     process::{Pid, Signal, kill_process_group, test_kill_process_group},

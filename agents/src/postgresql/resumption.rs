@@ -13,7 +13,7 @@ use super::{
     state::{Phase, now_ms},
 };
 use crate::programs::{MOMENT, in_seconds};
-use crmd_core::copies::State;
+use protocol::copies::State;
 use std::{
     collections::BTreeMap,
     thread,

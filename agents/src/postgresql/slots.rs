@@ -13,7 +13,7 @@ use super::{
     state::now_ms,
 };
 use crate::programs::in_seconds;
-use crmd_core::copies::Advice;
+use protocol::copies::Advice;
 
 pub(super) const LIMIT: &str = "max_slot_wal_keep_size";
 const BOUND_AGAIN_MS: u64 = 60_000;

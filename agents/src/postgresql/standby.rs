@@ -21,7 +21,7 @@ use crate::{
     cluster::NEVER,
     programs::{self, MOMENT, in_seconds},
 };
-use crmd_core::copies::{Advice, Report, State};
+use protocol::copies::{Advice, Report, State};
 use std::{
     collections::BTreeMap,
     thread,

@@ -9,7 +9,7 @@ use super::{
     settings::Settings,
 };
 use crate::{programs::in_seconds, record::Record};
-use crmd_core::copies::Advice;
+use protocol::copies::Advice;
 
 /// Whether a client needs no login to use the server. Returns `None` if the server does not say.
 pub(super) fn is_open(client: &Client) -> Option<bool> {

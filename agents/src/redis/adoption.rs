@@ -23,7 +23,6 @@ pub const ADOPTS: &str = "adopts";
 
 /// A server that runs on this node at the port of a resource.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Running {
     /// Tells this process from any other.
     pub run_id: String,

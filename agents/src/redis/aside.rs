@@ -9,7 +9,7 @@ use super::{
     settings::Settings,
 };
 use crate::record::Record;
-use crmd_core::copies::Advice;
+use protocol::copies::Advice;
 use std::{fs, io, path::PathBuf, time::UNIX_EPOCH};
 
 /// How the name of a folder ends that the next one of its kind replaces.

@@ -21,8 +21,8 @@ use crate::{
     record::Nodes,
     scratch::Locked,
 };
-use crmd_core::copies::{self, Advice, Report};
 use ocf_runner::OcfCode;
+use protocol::copies::{self, Advice, Report};
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},

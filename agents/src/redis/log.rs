@@ -13,8 +13,8 @@ use super::{
     settings::Settings,
 };
 use crate::programs::{MOMENT, in_seconds};
-use crmd_core::copies::Advice;
 use process::remains::Process;
+use protocol::copies::Advice;
 use std::{collections::BTreeMap, fs, io, thread, time::Instant};
 
 /// A snapshot without keys has only a few fields about the server, and is shorter than this.

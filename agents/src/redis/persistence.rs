@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 /// What a server of Redis on this node keeps on its disk.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Persistence {
     /// Its main configuration file.
     pub config: PathBuf,

@@ -20,8 +20,8 @@ use crate::{
     record::{Nodes, Record, wall_ms},
     scratch::now_ms,
 };
-use crmd_core::copies::{Advice, Report, State};
 use process::remains::Process;
+use protocol::copies::{Advice, Report, State};
 use std::{
     thread,
     time::{Duration, Instant},

@@ -16,7 +16,7 @@ use crate::{
     scratch::now_ms,
 };
 use client::time;
-use crmd_core::copies::{Advice, Report, State};
+use protocol::copies::{Advice, Report, State};
 use scheduler::view::{NodeKind, View};
 use std::{
     thread,
@@ -397,8 +397,7 @@ impl Instance<'_> {
             bans.any(|ban| {
                 let top = view.resources.get(view.top_of(ban.resource));
                 // The bans of `crm_resource` and the cluster's holds come and go.
-                let is_lasting =
-                    !ban.id.starts_with("cli-") && !crmd_core::generation::is_hold(&ban.id);
+                let is_lasting = !ban.id.starts_with("cli-") && !protocol::holds::is_hold(&ban.id);
                 is_lasting
                     && ban.score <= -cib::value::INFINITY
                     && top.is_some_and(|top| top.name == service)

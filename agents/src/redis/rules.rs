@@ -5,7 +5,7 @@ pub(super) mod durability;
 pub(super) mod heirs;
 pub(super) mod standing;
 
-use crmd_core::copies::Report;
+use protocol::copies::Report;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

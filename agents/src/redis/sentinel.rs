@@ -9,7 +9,7 @@ use super::{
     info::Info,
     instance::Instance,
 };
-use crmd_core::copies::{Advice, Report, State};
+use protocol::copies::{Advice, Report, State};
 use std::time::{Duration, Instant};
 
 /// Every Sentinel subscribes to this channel on each server that it manages.

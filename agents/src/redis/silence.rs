@@ -6,9 +6,9 @@ use crate::{
     hang::{self, Activity},
     programs::{self, MOMENT, in_seconds, signal},
 };
-use crmd_core::copies::State;
 use ocf_runner::OcfCode;
 use process::remains::Process;
+use protocol::copies::State;
 use rustix::process::Signal;
 use std::{
     thread,

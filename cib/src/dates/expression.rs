@@ -5,7 +5,6 @@ use crate::{Element, value};
 
 /// Where a time lies in relation to the times at which an expression holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Standing {
     /// The time is too early.
     NotYet,

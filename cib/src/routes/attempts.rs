@@ -6,7 +6,6 @@ use std::net::IpAddr;
 
 /// Why a request is made, which decides how much of the provider's limits it may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Purpose {
     /// An answer from some minutes ago will do.
     Routine,
@@ -20,7 +19,6 @@ pub enum Purpose {
 
 /// What is asked for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Attempt {
     /// The failover or floating address.
     pub address: IpAddr,
@@ -48,7 +46,6 @@ impl Attempt {
 /// What has come of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Outcome {
     /// The server to which the address leads, if the provider has said so. It is empty if there is none.
     pub server: Option<String>,

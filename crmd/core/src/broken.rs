@@ -96,7 +96,6 @@ breakages! {
 
 breakages! {
     /// A rule that is deliberately left out, and that only a script of several outages notices. [`Breakage`] cannot grow.
-    #[non_exhaustive]
     Omission:
     /// A new generation holds neither promotions nor tickets.
     NothingIsHeld,
@@ -116,7 +115,7 @@ breakages! {
     UnrelatedWait,
     /// Actions do not wait for the starts and notifications of related resources that an earlier decision has ordered.
     RelatedDoNotWait,
-    /// Every instance of a clone waits for the operations of all other instances, as in release 0.6.0.
+    /// Every instance of a clone waits for the operations of all other instances.
     InstancesWaitTogether,
     /// The locks of a lost node are released when its resources are taken over without fencing.
     EstimateReleasesLocks,

@@ -21,14 +21,14 @@ pub(crate) use log::work::Origin;
 use crate::{
     attributes::Attribute,
     command::{ProposalId, Severity},
-    ids::{NodeName, Term},
+    entry::Entry,
     input::ProposeError,
-    level::Level,
     member::{Local, fencing::backoff::Backoff, peers::remote_rights},
     membership::Event,
-    v2::{Entry, Message},
+    message::Message,
 };
 use log::proposals::Purpose;
+use protocol::ids::{NodeName, Term};
 use std::collections::BTreeSet;
 
 /// Delay before something that Raft did not commit is proposed again.
@@ -76,6 +76,9 @@ impl Lead<'_> {
             return self.abdicate();
         }
         self.c.fencing.note_quorum(self.local.facts.ms());
+        if !self.local.facts.permits().may_manage() {
+            return self.await_level();
+        }
         self.await_answers();
         self.tend_members();
         self.tend_log();
@@ -90,8 +93,6 @@ impl Lead<'_> {
         self.leavers();
         let doubts = self.c.doubts.publish(&self.local.facts);
         self.local.publish(Attribute::Doubts(doubts));
-        let stopped = self.c.unproven.taken_for_stopped().clone();
-        self.local.publish(Attribute::TakenForStopped(stopped));
         self.tell_waits();
         self.tell_unannounced();
         // Fence times, the preference and waiting callers need a cluster that is at rest, which is known only now.
@@ -108,6 +109,14 @@ impl Lead<'_> {
         c.unproven
             .record(&local.facts, &mut c.proposals, &mut local.out);
         self.settle();
+    }
+
+    /// All that a coordinator does while the feature level is too low: it lets a person remove what keeps the level down, and lets
+    /// the monitors of running resources set their attributes.
+    fn await_level(&mut self) {
+        self.raise_level();
+        self.pump_changes();
+        self.resend_orders();
     }
 
     fn tend_members(&mut self) {
@@ -196,7 +205,7 @@ impl Lead<'_> {
         {
             self.raise_level();
             let member = self.local.facts.identity.member.clone();
-            self.propose(Entry::MemberJoined(member.into()));
+            self.propose(Entry::MemberAdded(member));
         }
     }
 
@@ -238,9 +247,7 @@ impl Lead<'_> {
             let better = |fit: &dyn Fn() -> BTreeSet<NodeName>| {
                 facts.membership.better_placed(facts.ms(), fit)
             };
-            // The witness of an older release would hand the leadership back at once.
-            let witness =
-                || better(&|| self.fit_to_lead()).filter(|_| facts.state.level() >= Level::FIVE);
+            let witness = || better(&|| self.fit_to_lead());
             let better = better(&|| self.successors()).or_else(witness);
             (
                 better.into_iter().collect(),
@@ -261,8 +268,7 @@ impl Lead<'_> {
         };
         let is_heard = |other: &NodeName| facts.membership.heard_by(node).any(|n| n == other);
         let mut others = facts.state.members.keys();
-        facts.state.level() >= Level::FIVE
-            && others.any(|n| n != node && is_alive(n) && !is_heard(n))
+        others.any(|n| n != node && is_alive(n) && !is_heard(n))
     }
 
     /// The other nodes that are fit to lead.
@@ -328,8 +334,7 @@ impl Lead<'_> {
                     id,
                     request_id,
                 };
-                let (request, is_remote) =
-                    (request.meant(), self.local.facts.state.is_remote(from));
+                let is_remote = self.local.facts.state.is_remote(from);
                 match is_remote
                     .then(|| remote_rights::refusal(from, &request))
                     .flatten()
@@ -338,7 +343,7 @@ impl Lead<'_> {
                     None => match self.local.read(&request).filter(|_| is_remote) {
                         // It is not remembered like the answer to a change, because it is large and may be repeated.
                         Some(response) => {
-                            let response = crate::disclosure::response_for_remote(response);
+                            let response = protocol::disclosure::response_for_remote(response);
                             self.local
                                 .out
                                 .send(from, Message::ForwardReply { id, response });
@@ -370,9 +375,7 @@ impl Lead<'_> {
             | Entry::FenceTook(_)
             | Entry::FencingSeen { .. }
             | Entry::Lockspace { .. }
-            | Entry::MemberAdded(_)
             | Entry::MemberMoved(_)
-            | Entry::MemberReaddressed(_)
             | Entry::Miswired(_)
             | Entry::Preferred { .. }
             | Entry::KeysChanged { .. }
@@ -397,7 +400,7 @@ impl Lead<'_> {
                 self.c.proposals.committed("", "holds");
                 self.c.dirty("the configuration changed");
             }
-            Entry::MemberJoined(member) => {
+            Entry::MemberAdded(member) => {
                 self.c.proposals.committed("", "member");
                 let node = member.node.clone();
                 if node != *self.local.facts.me() {

@@ -1,7 +1,6 @@
 //! What every member does, whether it coordinates or not: monitor the other members, obey the coordinator, run agents,
 //! and act on its own when it has no quorum.
 
-mod compat;
 pub(crate) mod cycle;
 mod facts;
 pub(crate) mod fencing;
@@ -25,20 +24,16 @@ pub(crate) mod view_change;
 
 use crate::{
     attributes::Attribute,
-    command::{RunId, Severity},
-    ids::{Life, NodeName, Now, Term},
+    command::{Command, RunId, Severity},
     invariant::Checked,
     journal::JournalRecord,
-    message::{NodeStatus, Order, OrderKind},
-    settings::Settings,
+    message::{Message, NodeStatus, Order, OrderKind},
     status::StatusUpdate,
-    v2::{Command, Message},
-    view::MemberView,
 };
 use cib::Element;
 use cycle::{free_addresses::FreeAddresses, showing::Showing, unseen::ProbeTimer};
 use fencing::{
-    backoff::Backoff, boots::Boots, devices::Devices, fence_times::Stopwatch,
+    backoff::Backoff, boots::Boots, delays::Delays, fence_times::Stopwatch,
     lost_access::LostAccess, own_orders::OwnOrders, power::Power, reboots::PowerOns,
     watchdog::Watchdog, wiring::Wiring,
 };
@@ -49,6 +44,12 @@ use peers::{
     leaving::LeaveRequests,
     membership::{Event, Reach},
     starting::Startup,
+};
+use protocol::{
+    devices::Devices,
+    ids::{Life, NodeName, Now, Term},
+    settings::Settings,
+    view::MemberView,
 };
 use quarantine::Quarantine;
 use reports::{alerts::Alerts, concerns::Concerns, metrics::Counters};
@@ -214,6 +215,7 @@ impl Local {
         let devices = Devices::of(&self.facts.state.cib);
         let have_devices_changed = devices.setup != self.facts.devices.setup;
         self.facts.devices = devices;
+        self.facts.delays = Delays::of(&self.facts.state.cib);
         self.facts.holds = holds::Holds::of(&self.facts.state.cib);
         self.facts.unmanaged = view_change::spared::Unmanaged::of(&self.facts.state.cib);
         self.facts.primitives = cycle::renamed::primitive_ids(&self.facts.state.cib);

@@ -1,6 +1,5 @@
 //! The core of one node's daemon: routes every input to the parts that handle it and collects their commands.
 
-mod compat;
 mod progress;
 mod quarantine;
 mod remote;
@@ -10,15 +9,13 @@ mod sides;
 use crate::{
     attributes::Attribute,
     broken::{self, Breakage},
-    command::{RunId, Severity},
-    entry::{self, Member},
+    command::{Command, RunId, Severity},
+    entry::{self, Entry},
     evaluate, history,
-    ids::{Index, NodeName, Now, RaftId, Term},
-    input::FenceOutcome,
+    input::{FenceOutcome, Input},
     invariant::ensure,
     journal::JournalRecord,
     lead::{Coordinator, Lead},
-    level::Level,
     member::{
         Identity, Local,
         peers::remote_rights,
@@ -26,16 +23,19 @@ use crate::{
         view_change::{pending::Pending, takeover::is_stranded},
     },
     membership::{Event, Reach},
-    message::OrderKind,
+    message::{Beat, Message, OrderKind},
     metrics::Figures,
-    settings::Settings,
-    sides::Standing,
     state::{Replicated, SnapshotError},
     status::StatusUpdate,
-    v2::{Beat, Command, Entry, Input, Message},
-    view::NodeView,
 };
 use cib::{Element, fencing::Action};
+use protocol::{
+    ids::{Index, NodeName, Now, RaftId, Term},
+    member::Member,
+    settings::Settings,
+    sides::Standing,
+    view::NodeView,
+};
 use scheduler::Decision;
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
@@ -65,12 +65,6 @@ impl Node {
             next_pull_ms: 0,
             standing: None,
         }
-    }
-
-    /// Makes this core announce no higher feature level than this, as an older program does. For tests and simulators;
-    /// call it before any input.
-    pub fn support_only(&mut self, level: Level) {
-        self.local.facts.supports = level;
     }
 
     /// Resumes what an earlier incarnation in the same life was doing. Call once, before any input.
@@ -174,17 +168,15 @@ impl Node {
         self.due_ms = self.next_deadline();
     }
 
-    /// Prepares a message from another node for processing, and returns any other input unchanged.
-    ///
-    /// A message in the format of an earlier release is converted to the current format. If the sender is a remote node, whatever it is not
-    /// authorised to send is removed. If nothing is left, the result is [`Input::Tick`].
+    /// Removes from the message of a remote node whatever that node is not authorised to send. If nothing is left, the result is
+    /// [`Input::Tick`]. Any other input is returned unchanged.
     fn accepted(&self, input: Input) -> Input {
         let Input::Received { from, message } = input else {
             return input;
         };
         let accepted = match self.local.facts.state.is_remote(&from) {
-            true => remote_rights::accepted(&from, message.meant()),
-            false => Some(message.meant()),
+            true => remote_rights::accepted(&from, message),
+            false => Some(message),
         };
         accepted.map_or(Input::Tick, |message| Input::Received { from, message })
     }
@@ -207,7 +199,7 @@ impl Node {
     fn is_routine(&self, input: &Input) -> bool {
         let Input::Received {
             from,
-            message: Message::Heartbeat(beat),
+            message: Message::Beat(beat),
         } = input
         else {
             return false;
@@ -221,8 +213,7 @@ impl Node {
 
     /// Returns the next command to execute, oldest first. `None`: wait for an input or the deadline.
     pub fn next_command(&mut self) -> Option<Command> {
-        let command = self.local.out.pop_ready()?;
-        Some(command.written_for(self.local.facts.state.level()))
+        self.local.out.pop_ready()
     }
 
     /// When [`Input::Tick`] is due, in milliseconds of the monotonic clock.
@@ -366,7 +357,7 @@ impl Node {
             }
             Input::Sbd(daemon) => self.local.publish(Attribute::Sbd(daemon)),
             Input::FenceGoesOn { intent, within_ms } => self.fence_goes_on(&intent, within_ms),
-            Input::Client { client, request } => self.client(client, request.meant()),
+            Input::Client { client, request } => self.client(client, request),
             Input::ClientGone { client } => self.client_gone(client),
             Input::Restarting => self.local.say_restarting(),
             Input::WatchdogRuns => self.local.watchdog.started(),
@@ -389,7 +380,7 @@ impl Node {
         if !is_with_remote && !self.local.admits(from, &message) {
             return;
         }
-        if !matches!(message, Message::Heartbeat(_)) {
+        if !matches!(message, Message::Beat(_)) {
             let (ms, membership) = (
                 self.local.facts.now.mono_ms,
                 &mut self.local.facts.membership,
@@ -398,9 +389,7 @@ impl Node {
             membership.message_from(ms, from);
         }
         match message {
-            Message::Heartbeat(beat) => self.beat(from, beat),
-            // `Beat` is the old format of a heartbeat. It never gets here, because `Self::accepted` has converted it to `Heartbeat`.
-            Message::Beat(_) => {}
+            Message::Beat(beat) => self.beat(from, beat),
             Message::StatusDelta {
                 from: before,
                 to,
@@ -610,7 +599,7 @@ impl Node {
                 .applied(facts, entry, &mut self.local.counters, out);
         }
         match entry {
-            Entry::MemberJoined(_)
+            Entry::MemberAdded(_)
             | Entry::MemberRemoved { .. }
             | Entry::TakeoverForgotten { .. } => self.local.peers_changed(),
             Entry::FenceIntent {
@@ -659,7 +648,7 @@ impl Node {
             // Anything it proposed now would be based on a document that differs from everybody else's.
             self.quarantine_step();
         }
-        if configuration || matches!(entry, Entry::MemberJoined(_)) {
+        if configuration || matches!(entry, Entry::MemberAdded(_)) {
             self.local.out.push(Command::Changed {
                 configuration: true,
             });
@@ -1005,13 +994,13 @@ impl Node {
         evaluate::version(&self.local.facts.state.cib)
     }
 
-    /// Returns this node's view of itself and the cluster, including the [reports](crate::v2::Reports) that the members publish. On a
+    /// Returns this node's view of itself and the cluster, including the [reports](protocol::reports::Reports) that the members publish. On a
     /// remote node, which does not receive those reports, the field `reports` is `None`.
     #[must_use]
-    pub fn view_with_reports(&self, now: Now) -> crate::v2::NodeView {
-        let released = self.view(now);
-        let reports = (!self.is_remote()).then(|| self.local.reports(&released));
-        crate::v2::NodeView { released, reports }
+    pub fn view_with_reports(&self, now: Now) -> protocol::view::NodeView {
+        let mut view = self.view(now);
+        view.reports = (!self.is_remote()).then(|| self.local.reports(&view));
+        view
     }
 
     /// Returns this node's view of itself and the cluster. It is cheaper than [`Self::view_with_reports`], because it omits the members'
@@ -1034,7 +1023,7 @@ impl Node {
             alone: self.local.alone_view(),
             takeover: self.local.takeover_view(),
             is_last: self.local.facts.roster().is_last()
-                && !crate::document::has_unfencing(&self.local.facts.state.cib),
+                && !protocol::standing::has_unfencing(&self.local.facts.state.cib),
             relies_on_watchdogs: self.local.facts.fencing_policy().relies_on_watchdogs,
             pauses: self.local.facts.pauses().views(&self.local.facts.roster()),
             doubts: self.local.facts.current_doubts(),
@@ -1052,6 +1041,7 @@ impl Node {
                 .keys()
                 .map(|n| self.local.member_view(now, n))
                 .collect(),
+            reports: None,
         }
     }
 

@@ -3,9 +3,9 @@
 //! It must never delay an operation or change its result.
 
 use cib::agents::Agent;
-use crmd_core::command::AgentAction;
 use ocf_runner::{OcfCode, Runner};
 use process::Program;
+use protocol::action::AgentAction;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},

@@ -3,13 +3,13 @@
 use crate::events::{Event, Events};
 use crmd_core::{
     agents::{AgentName, Declared},
-    command::AgentAction,
-    v2::Input,
+    input::Input,
 };
 use ocf_runner::{
     Action, Agent, Runner,
     metadata::{Metadata, Reload},
 };
+use protocol::action::AgentAction;
 use std::{
     collections::BTreeMap,
     path::Path,
@@ -51,7 +51,7 @@ impl ReportedAgents {
                 self.note(agent.clone(), Version { changed, reload });
                 let declared = declared(&metadata);
                 // A closed queue means that the daemon is stopping.
-                let _ = events.send(Event::Input(Input::agent_declares(agent, declared)));
+                let _ = events.send(Event::Input(Input::AgentDeclares { agent, declared }));
             }
             Err(error) => {
                 tracing::warn!(

@@ -4,9 +4,10 @@
 
 use crate::events::{Event, Events};
 use cib::agents::{Agent, Capability};
-use crmd_core::{command::AgentAction, host::HostEvent, v2::Input};
+use crmd_core::{host::HostEvent, input::Input};
 use ocf_runner::Runner;
 use process::remains::Process;
+use protocol::action::AgentAction;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},

@@ -3,7 +3,7 @@
 //! This only saves time: the regular monitors go on. So a bus that is away is no error, and the next operation on a unit connects again.
 
 use crate::events::{Event, Events};
-use crmd_core::{host::HostEvent, v2::Input};
+use crmd_core::{host::HostEvent, input::Input};
 use futures::{StreamExt, stream::FuturesUnordered};
 use ocf_runner::{Action, Agent, Runner};
 use std::{

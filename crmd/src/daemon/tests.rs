@@ -1,13 +1,12 @@
 //! Runs whole daemons, over real TLS connections on 127.0.0.0/8 and with real files.
 
 use super::*;
-use crmd_core::{
-    request::CibChange,
-    v2::{Request, Response},
-    view::NodeView,
-};
 use openraft::async_runtime::watch::WatchReceiver;
 use proto::local::{CallRequest, QueryRequest, StateRequest, local_client::LocalClient};
+use protocol::{
+    request::{CibChange, Request, Response},
+    view::NodeView,
+};
 use std::{
     net::{IpAddr, Ipv4Addr},
     process::{Child, Command, Stdio},
@@ -263,16 +262,19 @@ async fn settled(daemons: &[Process], online: usize) -> NodeView {
 /// Makes a node a member, and returns its Raft id.
 async fn admit(member: &Process, config: &Config) -> u64 {
     let digest = format!("{:064x}", config.node.raft_id);
-    let token = Request::make_token(digest.clone(), 60);
+    let token = Request::MakeToken {
+        digest: digest.clone(),
+        valid_s: 60,
+    };
     assert_eq!(member.call(token).await, Response::Done);
-    let join = Request::join(
+    let join = Request::Join {
         digest,
-        String::new(),
-        config.node.name.as_str().into(),
-        vec![config.node.addresses[0].to_string()],
-        join::to_core(config.ports),
-        false,
-    );
+        key: String::new(),
+        node: config.node.name.as_str().into(),
+        addresses: vec![config.node.addresses[0].to_string()],
+        ports: join::to_core(config.ports),
+        witness: false,
+    };
     match member.call(join).await {
         Response::Joined { member, .. } => member.raft_id,
         other => panic!("{other:?}"),

@@ -5,7 +5,8 @@
 //! Must never hide a core that hangs for longer than [`VOUCH`].
 
 use crate::{events::Event, links::Links, realtime, threads};
-use crmd_core::v2::{Entry, Input, Message, Request};
+use crmd_core::{entry::Entry, input::Input, message::Message};
+use protocol::request::Request;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 

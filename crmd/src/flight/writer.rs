@@ -2,13 +2,14 @@
 
 use super::{
     clock::RecordClock,
+    observer::Committed,
     signs::{self, Signs},
 };
 use cib::Element;
-use crmd_core::view::NodeView;
 use proto::peer::{Hello, Holdings as Held, Lines};
+use protocol::view::NodeView;
 use recorder::{
-    Committed, Details, EVENTS, STATES, What, states,
+    Details, EVENTS, STATES, What, states,
     store::{self, Holdings, Store},
 };
 use std::{

@@ -3,18 +3,17 @@
 
 use super::{
     COMMITTED, Disk, LogStore, OpenError, PURGED, SNAPSHOT_DATA, SNAPSHOT_META, Terms, VOTE,
-    distrust, snapshot, term_of, terms, to_json, wait,
+    distrust, term_of, terms, to_json, wait,
     writer::{Whole, Write},
 };
 use crate::{
     raft_forms::{self as forms, HasForm},
     raft_types::{LogEntry, LogId, NOBODY, Snapshot, SnapshotMeta, Vote},
+    stored,
 };
-use crmd_core::{
-    ids::{RaftId, Term},
-    state::Replicated,
-};
+use crmd_core::state::Replicated;
 use openraft::EntryPayload;
+use protocol::ids::{RaftId, Term};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, io, path::Path, sync::atomic::Ordering};
 use tokio::sync::oneshot;
@@ -150,7 +149,7 @@ impl LogCopy {
                 meta,
                 snapshot: data.into_bytes(),
             };
-            values.push((SNAPSHOT_META, snapshot::stored_meta(&whole)?));
+            values.push((SNAPSHOT_META, stored::snapshot_meta(&whole)?));
             values.push((SNAPSHOT_DATA, whole.snapshot));
         }
         let entries = self

@@ -3,7 +3,7 @@
 //! It is written after the log and before anything is acknowledged. So it covers every promise, and is never ahead of a log that
 //! is whole. It changes only with the term, and in place, which needs no room on a full disk.
 
-use crmd_core::ids::Term;
+use protocol::ids::Term;
 use std::{
     fs::{self, File, OpenOptions},
     io,

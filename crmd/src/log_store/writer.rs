@@ -8,8 +8,8 @@ use super::{
     terms::Terms,
 };
 use crate::raft_types::TypeConfig;
-use crmd_core::ids::Term;
 use openraft::storage::IOFlushed;
+use protocol::ids::Term;
 use redb::{Database, WriteTransaction};
 use std::{
     io,

@@ -1,7 +1,7 @@
 //! The two clocks for the core: one that counts through suspend, and the calendar.
 
 use crate::machine::Clock;
-use crmd_core::ids::Now;
+use protocol::ids::Now;
 use rustix::time::{ClockId, clock_gettime};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -2,7 +2,7 @@
 
 use super::text::{Kind, Text};
 use cib::Element;
-use crmd_core::copies::{self, Report};
+use protocol::copies::{self, Report};
 
 /// Adds what the nodes have reported in this document.
 pub(super) fn add(text: &mut Text, document: &Element) {

@@ -1,7 +1,7 @@
 //! Sends Raft's heartbeats over the same stream as a link's beats, and returns their answers. A separate call for
 //! each heartbeat would cost an idle member more than everything else it does.
 
-use crmd_core::ids::RaftId;
+use protocol::ids::RaftId;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},

@@ -7,7 +7,7 @@ use crate::{
     log_store::Terms,
     raft_types::{LogId, Vote},
 };
-use crmd_core::ids::{Index, RaftId, Term};
+use protocol::ids::{Index, RaftId, Term};
 use std::collections::BTreeSet;
 
 /// Where a member's running Raft stood after this node had lost its log.

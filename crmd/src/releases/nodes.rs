@@ -9,10 +9,13 @@ use crate::{
 };
 use cib::Element;
 use crmd_core::{
-    command::{AgentAction, ExecId},
-    entry::Grade,
+    command::ExecId,
     input::{AgentOutcome, ExecStatus},
-    v2::{Request, Response},
+};
+use protocol::{
+    action::AgentAction,
+    fencing::Grade,
+    request::{Request, Response},
 };
 use recorder::{Answer, Question, search::Query};
 use std::{

@@ -9,17 +9,18 @@ use crate::{
     raft_forms::{AppendReply, HasForm},
     raft_types::{LogEntry, SnapshotMeta, TypeConfig, Vote},
 };
-use crmd_core::{state::Snapshot, v2::Message, view::NodeView};
+use crmd_core::{message::Message, state::Snapshot};
 use openraft::raft::{
     AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
+use protocol::view::NodeView;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use std::fs;
 use transport::{config::Config, members::List};
 
 /// Variants that the last release cannot decode. Each may be proposed or sent only once the cluster's feature level
-/// allows it (`crmd_core::level`), or in a new field, which that release skips.
+/// allows it (`protocol::level`), or in a new field, which that release skips.
 const BEHIND_A_LEVEL: &[Variant] = &[];
 
 /// A type that is stored or sent.
@@ -79,10 +80,28 @@ impl Kind {
     /// Returns what is lost of a sample when today's code reads and writes it.
     fn loses(&self, sample: &str) -> Vec<String> {
         match (self.reread)(sample) {
-            Ok(now) => lost(self.name, &serde_json::from_str(sample).unwrap(), &now),
+            Ok(now) => lost(
+                self.name,
+                &serde_json::from_str(&as_written(sample)).unwrap(),
+                &now,
+            ),
             Err(error) => vec![format!("{}: {error} in {sample}", self.name)],
         }
     }
+}
+
+/// Release 0.7.0 could read a second name of three variants, and always wrote the first. Its samples have both.
+fn as_written(sample: &str) -> String {
+    let names = [
+        ("MemberJoined", "MemberAdded"),
+        ("MemberReaddressed", "MemberMoved"),
+        ("Heartbeat", "Beat"),
+    ];
+    names
+        .iter()
+        .fold(sample.to_owned(), |text, (second, first)| {
+            text.replace(&format!("\"{second}\":"), &format!("\"{first}\":"))
+        })
 }
 
 /// Returns the places where `now` lacks or changes a part of `then`. It may have more fields.

@@ -9,8 +9,8 @@ mod step;
 pub use step::Step;
 
 use crate::plocks::Running;
-use crmd_core::{
-    broken::{self, Omission},
+use crmd_core::broken::{self, Omission};
+use protocol::{
     ids::NodeName,
     lockspaces::{Epoch, Lockspace, NodeId, Presence, Report, Serial, Stop, Troubles, View},
 };
@@ -20,7 +20,6 @@ use std::collections::BTreeMap;
 
 /// What the kernel shows of one lockspace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Shown {
     /// Its id, which is 0 until the first start.
     pub id: u32,

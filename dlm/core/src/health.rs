@@ -6,7 +6,7 @@
 //! the others.
 
 use crate::driver::{Driver, Kernel};
-use crmd_core::ids::NodeName;
+use protocol::ids::NodeName;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long something must last before it is reported.

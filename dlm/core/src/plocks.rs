@@ -16,12 +16,12 @@ pub use message::Message;
 pub use request::{REQUEST_BYTES, Request};
 
 use arbiter::Arbiter;
-use crmd_core::{
+use holder::Holder;
+use message::{Content, Token};
+use protocol::{
     ids::NodeName,
     lockspaces::{Lockspace, NodeId},
 };
-use holder::Holder;
-use message::{Content, Token};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The lockspaces by their ids, each as this node has started it last.

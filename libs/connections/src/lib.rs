@@ -30,7 +30,6 @@ pub const LACK: &str = "systole-connections-lack";
 
 /// A connection to some address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct Connection {
     /// The client's address.
     pub client: IpAddr,

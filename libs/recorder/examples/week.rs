@@ -2,7 +2,7 @@
 //!
 //! `cargo run --release -p recorder --example week STATE_DIR/recorder`
 
-use crmd_core::record::{Record, RecordKind};
+use protocol::record::{Record, RecordKind};
 use recorder::{
     EVENTS, Event, Occurrence, What,
     event::{Operation, Role},

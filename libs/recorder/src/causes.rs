@@ -8,7 +8,7 @@ use crate::{
     Deed,
     event::{Occurrence, Operation, What},
 };
-use crmd_core::record::RecordKind;
+use protocol::record::RecordKind;
 use std::collections::BTreeMap;
 
 /// A decision follows its cause within this many milliseconds.

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 /// One of the changes in [`crate::What::Decided`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PlannedChange {
     /// What is to happen.
     pub action: ChangeAction,
@@ -22,7 +21,6 @@ pub struct PlannedChange {
 /// The stored form of a [`PlannedAction`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum ChangeAction {
     /// A stopped resource starts.
     Start,

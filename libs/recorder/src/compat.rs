@@ -3,8 +3,6 @@
 //! Only this file takes words apart: those of events that were recorded without [`Details`], and those of the replicated log,
 //! whose records every member must be able to pass on. Those words never change.
 
-mod observer;
-
 use crate::{
     ChangeAction, Deed, Details, DrillStage, Occurrence, PlannedChange, Question, ReadError, Reply,
     What, causes,
@@ -12,7 +10,7 @@ use crate::{
     search::{self, Findings, Query},
     states, store,
 };
-use crmd_core::record::{Record, RecordKind};
+use protocol::record::{Record, RecordKind};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
@@ -182,7 +180,6 @@ fn details_in_words(what: &What) -> Details {
 
 /// A line of a transition summary in [`What::Decided`]. Its successor is [`PlannedChange`].
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Change<'t>(&'t str);
 
 impl<'t> Change<'t> {

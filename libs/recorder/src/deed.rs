@@ -2,11 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What a [`Record`](crmd_core::record::Record) says has been done. The replicated log has room only for its
+/// What a [`Record`](protocol::record::Record) says has been done. The replicated log has room only for its
 /// [words](Self::lines).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Deed {
     /// Somebody asked to stop the node of the record.
     StopRequest,
@@ -30,7 +29,6 @@ pub enum Deed {
 /// How far a drill has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum DrillStage {
     /// The fault is about to be caused.
     Began,

@@ -2,14 +2,18 @@
 
 pub use crate::compat::Event;
 use crate::{Deed, PlannedChange};
-use cib::{Element, fencing::Action};
-use crmd_core::{confirmation::Confirmation, entry::Grade, record::Record};
+use cib::{
+    Element,
+    agents::{Agent, Capability},
+    fencing::Action,
+};
+use protocol::{confirmation::Confirmation, fencing::Grade, record::Record};
+use scheduler::history::is_degraded;
 use serde::{Deserialize, Serialize};
 
 /// Something that happened. It succeeds [`Event`], whose readers take its JSON for their own.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(from = "crate::compat::AnyEvent")]
-#[non_exhaustive]
 pub struct Occurrence {
     /// When, in milliseconds since the epoch, by the coordinator's clock as far as the node that saw it knew that.
     pub at_ms: i64,
@@ -25,7 +29,6 @@ pub struct Occurrence {
 /// What [`What`] has no field for, or holds only as words for people. New facts about an event go here.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Details {
     /// The changes of a decision.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -293,4 +296,10 @@ impl What {
             _ => None,
         }
     }
+}
+
+/// Returns whether an agent says with this exit code that its server runs, but serves nobody.
+#[must_use]
+pub fn means_silence(agent: &str, rc: i32) -> bool {
+    is_degraded(rc) && Agent::named(agent).has(Capability::WaitsWhenSilent)
 }

@@ -8,7 +8,7 @@ use crate::{
     causes::is_stop_request,
     event::{Occurrence, Operation, Role, What},
 };
-use crmd_core::entry::Grade;
+use protocol::fencing::Grade;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,6 @@
 //! The flight recorder: what has happened in a cluster, and what the cluster looked like at any moment.
 //!
-//! Each daemon writes what it sees ([`Observer`]) onto a tape of its own, and the members pass all tapes on to each other
+//! Each daemon writes what it sees onto a tape of its own, and the members pass all tapes on to each other
 //! ([`store`]). None of that needs a quorum, so both sides of a split are known afterwards. Readers [`search`] their node's
 //! copy, link effects to their [`causes`], and add up the outages in a [`ledger`].
 //!
@@ -14,8 +14,6 @@ mod deed;
 pub mod event;
 pub mod ledger;
 mod line;
-mod observer;
-mod outcomes;
 pub mod search;
 mod segment;
 pub mod states;
@@ -25,9 +23,7 @@ pub mod store;
 pub use change::{ChangeAction, PlannedChange};
 pub use compat::{Answer, Change, Event, answer};
 pub use deed::{Deed, DrillStage};
-pub use event::{Details, Occurrence, What};
-pub use observer::{Committed, Observer};
-pub use outcomes::means_silence;
+pub use event::{Details, Occurrence, What, means_silence};
 
 use serde::{Deserialize, Serialize};
 use std::{
@@ -52,7 +48,6 @@ pub enum Question {
 
 /// The reply to a [`Question`]. It succeeds [`Answer`], whose readers take its JSON for their own.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Reply {
     /// The events.
     Events(search::Findings),

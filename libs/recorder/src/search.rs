@@ -74,7 +74,6 @@ impl Query {
 
 /// The result of a search.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Findings {
     /// The events, oldest first.
     pub events: Vec<Occurrence>,

@@ -13,7 +13,7 @@ use cib::{
     Element, Version,
     patch::{self, Style},
 };
-use crmd_core::view::NodeView;
+use protocol::view::NodeView;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, path::Path};
 

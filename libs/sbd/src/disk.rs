@@ -20,7 +20,6 @@ const IO_TIMEOUT_S: u64 = 3;
 
 /// What a disk holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Content {
     /// It was initialised by `sbd create`.
     Sbd(Header),
@@ -32,7 +31,6 @@ pub enum Content {
 
 /// The time-outs and the slots of a disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Header {
     /// The time-out of each node's watchdog.
     pub watchdog_s: u64,

@@ -18,7 +18,6 @@ use std::{
 
 /// An sbd daemon that obeys messages for this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Listener {
     /// The paths of its disks as they are configured, in alphabetical order.
     pub disks: Vec<String>,

@@ -46,7 +46,6 @@ pub struct Files {
 
 /// What the two files say.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Plan {
     /// The text of `corosync.conf`.
     pub text: String,

@@ -4,7 +4,6 @@ use super::{Finding, mistakes::Mistake};
 
 /// The results of a test.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Report {
     /// The result of each check, in the order of the checks.
     pub findings: Vec<Finding>,
@@ -14,7 +13,6 @@ pub struct Report {
 
 /// One mistake in an agent, with the checks that it has affected.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Cause {
     /// What the agent does wrong.
     pub title: &'static str,

@@ -6,7 +6,6 @@ use crate::model::{NodeIx, Role, RscIx};
 
 /// The time for which failures keep a primitive from being started or promoted on a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Pause {
     /// The role that it is not given there: `Started` or `Promoted`.
     pub role: Role,

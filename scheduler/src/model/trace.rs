@@ -11,7 +11,6 @@ const ASSIGNING: &str = "pcmk__assign_resource";
 
 /// What a run has recorded. A part that was not requested is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Trace {
     /// The scores for placement and promotion.
     pub scores: Vec<TraceLine>,

@@ -35,12 +35,10 @@ pub(super) type Name = Arc<str>;
 
 /// Resources that are parts of one whole. It has a meaning only within its [`Relations`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct Family(usize);
 
 /// Why an action gets a free slot before others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Urgency {
     /// It completes a live migration that has begun.
     Migration,
@@ -50,7 +48,6 @@ pub enum Urgency {
 
 /// How the resources and actions of one decision are related.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Relations {
     resources: BTreeMap<Name, Resource>,
     families: Vec<Members>,

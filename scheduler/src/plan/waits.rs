@@ -26,7 +26,6 @@ use crate::model::graph::{ActionKind, Graph, Synapse};
 /// The constraints under which the unfinished operations of some resources have begun. They outlast their deletion, and a coordinator
 /// passes them on to the next.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Ties(BTreeMap<Name, BTreeSet<Tie>>);
 
 impl Ties {
@@ -34,15 +33,6 @@ impl Ties {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
-    }
-
-    /// Lets some resources wait for all work of another, whatever ties them.
-    pub fn add_waiting<'a>(&mut self, resource: &str, waiting: impl IntoIterator<Item = &'a str>) {
-        let tie = |other: &str| Tie {
-            other: other.into(),
-            kind: TieKind::Part,
-        };
-        self.add(resource, waiting.into_iter().map(tie).collect());
     }
 
     /// Adds others to these.
@@ -61,7 +51,6 @@ impl Ties {
 
 /// The relations of the last decision, and what has to be remembered from earlier ones.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Waits {
     relations: Arc<Relations>,
     /// The ties that the last decision may lack, of resources that have had unfinished work ever since they held.

@@ -32,7 +32,6 @@ pub(crate) struct FailCount {
 
 /// When the failures of a resource on a node stop counting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Expiry {
     /// At this time, in seconds since the epoch.
     At(i64),

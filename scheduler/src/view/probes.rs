@@ -10,7 +10,6 @@ use crate::{model::graph::ActionKind, run::run, value::names::base_name};
 /// The probes that are planned or in progress. Until its probe has ended, a [`View`] shows a resource as stopped on a node although
 /// it may run there, as after a refresh.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Probes(BTreeMap<String, BTreeSet<String>>);
 
 impl Probes {

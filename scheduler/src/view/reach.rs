@@ -28,7 +28,6 @@ type Values = BTreeSet<(String, String)>;
 
 /// What may reach the remote and guest nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Reach {
     /// By node, the primitives that may run or be probed there, each with its selected values. One without any is left out.
     pub by_node: BTreeMap<String, BTreeMap<String, BTreeSet<(String, String)>>>,

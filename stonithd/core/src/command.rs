@@ -8,10 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// One command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Command {
     /// Call a device. [`crate::Input::Called`] follows.
-    #[non_exhaustive]
     Call {
         /// Identifies the call in the answer.
         run: RunId,
@@ -20,7 +18,6 @@ pub enum Command {
     },
     /// Ask every other reachable fencing daemon which of its devices could act on the target.
     /// [`crate::Input::Offered`] follows for each answer, then [`crate::Input::AskEnded`].
-    #[non_exhaustive]
     Ask {
         /// Identifies the question in the answers.
         ask: AskId,
@@ -32,7 +29,6 @@ pub enum Command {
         timeout_ms: u64,
     },
     /// Have another node carry out a request. [`crate::Input::Relayed`] follows.
-    #[non_exhaustive]
     Relay {
         /// Identifies the request in the answer.
         relay: RelayId,
@@ -43,7 +39,6 @@ pub enum Command {
     /// If the daemon is killed now, the next run reads this and switches them on. [`crate::Fencer::left_off`] has the lines.
     SavePendingPowerOn(BTreeSet<String>),
     /// Answer a client.
-    #[non_exhaustive]
     Reply {
         /// The client.
         client: ClientId,
@@ -51,7 +46,6 @@ pub enum Command {
         reply: Reply,
     },
     /// Log one line for the operator.
-    #[non_exhaustive]
     Log {
         /// Log level.
         severity: Severity,
@@ -59,7 +53,6 @@ pub enum Command {
         text: String,
     },
     /// A node could not be switched on at the end of a reboot. The next attempt waits for [`crate::Input::MaySwitchOn`].
-    #[non_exhaustive]
     PowerOnFailed {
         /// The node with its devices, for [`crate::Input::LeftOff`].
         line: String,

@@ -7,7 +7,6 @@ const PREFIX: &str = "systole-left-off-";
 
 /// A node that a reboot has switched off, and has failed to switch on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct FailedPowerOn {
     /// The node.
     pub node: String,

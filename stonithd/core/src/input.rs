@@ -133,7 +133,6 @@ impl Request {
 
 /// A fencing [`Request`] together with the reason for the fencing. It dereferences to the request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Job {
     /// The fencing request, which names the target node and the action.
     pub request: Request,

@@ -1,13 +1,13 @@
-//! Says which files may go to a remote node, by [the one rule](crmd_core::disclosure). Every way in which this daemon sends a
+//! Says which files may go to a remote node, by [the one rule](protocol::disclosure). Every way in which this daemon sends a
 //! file asks here.
 //!
 //! Rules in constraints depend on the status, so the document is read from crmd each time. Without it, nothing may go.
 
 use crate::{configuration::MAX_MESSAGE_BYTES, machine::Clock};
 use cib::Element;
-use crmd_core::disclosure::Disclosure;
 use process::threads::ThreadPool;
 use proto::local::{QueryRequest, local_client::LocalClient};
+use protocol::disclosure::Disclosure;
 use std::{path::Path, sync::Arc, time::Duration};
 use tokio::{
     sync::Mutex,

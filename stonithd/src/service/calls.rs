@@ -1,13 +1,13 @@
 //! Serves the calls of [`ToFencer`], which only programs on this node may make.
 
 use super::{Callers, Service};
-use crmd_core::v2::{
-    FenceOrder,
-    calls::{Answer, ToFencer},
-};
 use proto::{
     calls::{Body, calls_server::Calls},
     fencing::FenceRequest,
+};
+use protocol::{
+    calls::{Answer, ToFencer},
+    fencing::FenceOrder,
 };
 use stonithd_core::v2::Job;
 use tonic::{Request, Response, Status};
@@ -31,7 +31,7 @@ impl Calls for Service {
                 extension,
                 ..
             } => {
-                let order = FenceOrder::joined(order, extension);
+                let order = extension.completes(order);
                 let (purpose, ends_reboot) = (order.purpose, order.ends_reboot.clone());
                 let with_purpose = |request| Job::new(request, purpose, ends_reboot);
                 let reply = self
@@ -42,12 +42,12 @@ impl Calls for Service {
                         is_resumed,
                     )
                     .await?;
-                Answer::fenced(
-                    reply.done.then_some(reply.grade),
-                    reply.device,
-                    reply.by_node,
-                    reply.reason,
-                )
+                Answer::Fenced {
+                    grade: reply.done.then_some(reply.grade),
+                    device: reply.device,
+                    by: reply.by_node,
+                    failures: reply.reason,
+                }
             }
             ToFencer::CorrectCredentials {
                 device, changes, ..
@@ -64,9 +64,10 @@ impl Calls for Service {
             } => {
                 self.authorise_to_act(extensions).await?;
                 let call = self.routing_login(&device, timeout_ms).await?;
-                Answer::routed(self.plugin.try_route(&call, &attempt).await)
+                Answer::Routed {
+                    outcome: self.plugin.try_route(&call, &attempt).await,
+                }
             }
-            _ => return Err(calls::unknown()),
         };
         calls::answer(&answer)
     }

@@ -11,8 +11,8 @@ use client::{
     names,
     source::{Source, of_daemon},
 };
-use crmd_core::{request::RefusalKind, v2::Request};
 use ocf_runner::metadata::Metadata;
+use protocol::request::{RefusalKind, Request};
 use std::time::Duration;
 
 pub(crate) const ADDRESS_AGENT: &str = "ocf:systole:vip";
@@ -224,7 +224,11 @@ pub(crate) fn set_transient(
     name: &str,
     value: Option<String>,
 ) -> Result<(), Failure> {
-    let request = Request::attribute(node.into(), name.to_owned(), value);
+    let request = Request::Attribute {
+        node: node.into(),
+        name: name.to_owned(),
+        value,
+    };
     source
         .live()?
         .request(&request, None)
@@ -234,7 +238,11 @@ pub(crate) fn set_transient(
 
 /// Erases the history and the fail counts of a resource that is no longer configured.
 pub(crate) fn forget(source: &mut Source, resource: &str) -> Result<(), Failure> {
-    let request = Request::cleanup(Some(resource.to_owned()), None, false);
+    let request = Request::Cleanup {
+        resource: Some(resource.to_owned()),
+        node: None,
+        failed_only: false,
+    };
     match source.live()?.request(&request, None) {
         Err(DaemonError::Refused(refusal)) if refusal.kind == RefusalKind::NotFound => Ok(()),
         answer => answer.map(drop).map_err(of_daemon),

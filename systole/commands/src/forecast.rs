@@ -9,9 +9,9 @@ use crate::{
 };
 use cib::Element;
 use client::{Failure, exit, source::Source, time};
-use crmd_core::copies::{self, State};
 use diagnosis::{drill::Placement, status, view::in_service};
 use ocf_agents::check::settings::ATTRIBUTE;
+use protocol::copies::{self, State};
 use scheduler::{
     Planned, PlannedAction,
     view::{Probes, Resource, Role, View},

@@ -28,7 +28,7 @@ pub(crate) fn warnings(document: &Element, ends: impl Fn(&str, &str) -> bool) ->
              copy. To let the service look after itself: systole service convert {name}"
         ))
     });
-    let without_slots = crmd_core::copies::all(document).filter_map(|(_, id, report)| {
+    let without_slots = protocol::copies::all(document).filter_map(|(_, id, report)| {
         let slots = Remarks::of(&report).slots_at_risk.join(", ");
         let top = config::section(document, "resources").find(|top| top.find_id(id).is_some())?;
         let name = top.id().filter(|top| !slots.is_empty() && ends(top, id))?;

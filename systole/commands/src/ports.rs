@@ -2,7 +2,7 @@
 
 pub(crate) mod firewall;
 
-use crmd_core::lockspaces;
+use protocol::lockspaces;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeSet,

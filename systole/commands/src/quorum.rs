@@ -1,6 +1,6 @@
 //! Asks the electorate whether the other members can do without a node.
 
-use crmd_core::{
+use protocol::{
     electorate::{Absence, Electorate, Outcome, Rules},
     view::{MemberView, NodeView},
 };

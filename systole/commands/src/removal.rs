@@ -16,7 +16,7 @@ use client::{
     Failure, exit, nodes,
     source::{Source, of_daemon},
 };
-use crmd_core::v2::Request;
+use protocol::request::Request;
 use std::{
     collections::BTreeSet,
     time::{Duration, Instant},

@@ -153,7 +153,7 @@ impl Rolling {
         document: &Element,
         view: &View,
     ) -> Result<Vec<String>, Failure> {
-        let members = source.live()?.view().map_err(of_daemon)?.into_members();
+        let members = source.live()?.view().map_err(of_daemon)?.members;
         let runs_agents = |name: &str| members.iter().any(|m| *m.node == *name && !m.witness);
         let mut names: Vec<String> = Vec::new();
         for name in &self.nodes {
@@ -263,7 +263,7 @@ fn launch(source: &mut Source, mut plan: Plan, takes_tasks: bool) -> Result<(), 
 
 fn resume(source: &mut Source, plan: Plan) -> Result<(), Failure> {
     let is_halted = plan.halt.is_some() || plan.lateness(time::now_s()).is_some();
-    let members = source.live()?.view().map_err(of_daemon)?.into_members();
+    let members = source.live()?.view().map_err(of_daemon)?.members;
     let turn = members.iter().find(|m| Some(&*m.node) == plan.turn());
     let life = turn.filter(|m| m.is_here()).map(|m| m.life);
     let resumed = plan.resumed(life, time::now_s());
@@ -282,7 +282,7 @@ fn resume(source: &mut Source, plan: Plan) -> Result<(), Failure> {
 
 /// A node that is down keeps its permit, which is void without the plan.
 fn withdraw(source: &mut Source, plan: &Plan) -> Result<(), Failure> {
-    let members = source.live()?.view().map_err(of_daemon)?.into_members();
+    let members = source.live()?.view().map_err(of_daemon)?.members;
     let mut nodes = plan.nodes.clone();
     nodes.retain(|node| members.iter().any(|m| *m.node == **node && m.is_here()));
     tasks::request(source, task::Kind::Cancel(plan.order()), &nodes)?;

@@ -9,7 +9,6 @@ use client::{
     terminal::{Keyboard, has_colour},
     time,
 };
-use crmd_core::v2::NodeView;
 use dashboard::{
     commands::Command,
     model::{Entry, Picture, Problem, Scene},
@@ -20,6 +19,7 @@ use diagnosis::{
     history::{Past, Story},
     status::glance::{self, Watcher},
 };
+use protocol::view::NodeView;
 use recorder::search::Query;
 use std::{
     collections::BTreeMap,

@@ -80,7 +80,6 @@ impl Picture {
 
 /// A picture with the addresses of its resources.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Scene {
     /// The cluster.
     #[serde(flatten)]

@@ -5,15 +5,14 @@ use cib::{
     Element,
     agents::{Agent, Capability},
 };
-use crmd_core::copies::{self, Report, State};
 use ocf_agents::postgresql;
+use protocol::copies::{self, Report, State};
 use scheduler::view::{Node, Resource, Role, View};
 use serde::{Serialize, Serializer, ser::SerializeMap as _};
 use std::{collections::BTreeMap, fmt};
 
 /// One node's copy of a resource's data.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Copy {
     /// The id of the outermost resource.
     pub resource: String,

@@ -222,7 +222,7 @@ impl Effect {
             }
             Self::Loss(nodes) => {
                 for node in nodes {
-                    cib = crmd_core::what_if::lost(&cib, node, now_s);
+                    cib = protocol::what_if::lost(&cib, node, now_s);
                 }
             }
         }

@@ -15,8 +15,7 @@ use std::{
 
 use cib::Element;
 use clap::Parser;
-use crmd_core::record::Record;
-use crmd_core::view::NodeView;
+use protocol::{record::Record, view::NodeView};
 use scheduler::{explain::Explanation, view::View};
 
 use crate::{
@@ -246,7 +245,7 @@ impl Arguments {
     }
 
     fn running(&self) -> Option<NodeView> {
-        self.live()?.live().ok()?.state().ok()
+        self.live()?.live().ok()?.view().ok()
     }
 
     /// Returns what would go wrong on the running cluster if the nodes failed that are assumed to.
@@ -484,7 +483,7 @@ fn half_of_two(live: &NodeView) -> Option<String> {
 /// Returns the document as the running cluster acts on it: half of two nodes ignores the policy for a lost quorum.
 pub fn as_acted_on(cib: &Element, now_s: i64, source: &mut Source) -> Element {
     let mut cib = cib.clone();
-    let live = source.live().ok().and_then(|daemon| daemon.state().ok());
+    let live = source.live().ok().and_then(|daemon| daemon.view().ok());
     let edits = live.iter().flat_map(quorum::acts_as_if);
     // Setting an option cannot fail.
     edits.for_each(|edit| drop(edit.apply(&mut cib, now_s)));

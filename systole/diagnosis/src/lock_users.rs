@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The ids of the outermost resources of a configuration that have to do with the lock manager.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct LockUsers {
     /// The resources that contain the lock manager itself.
     pub managers: BTreeSet<String>,

@@ -110,7 +110,6 @@ fn sentence(name: &str, nodes: &str, expiry: Expiry, runs_elsewhere: bool) -> Op
         Expiry::AfterRecovery => {
             "once it has been stopped there and its failure-timeout has passed".to_owned()
         }
-        _ => return None,
     };
     Some(match runs_elsewhere {
         true => format!("{name} is allowed on {nodes} again {when}."),

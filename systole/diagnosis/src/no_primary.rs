@@ -1,6 +1,6 @@
 //! Says why a promotable resource has no primary, in the same words for `systole status` and `systole explain`.
 
-use crmd_core::generation::is_hold;
+use protocol::holds::is_hold;
 use scheduler::{
     explain::{Explanation, NodeReasons, Reason, Why},
     view::View,

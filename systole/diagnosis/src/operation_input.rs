@@ -10,8 +10,8 @@ use client::{
     Failure, nodes,
     resources::{Definition, is_resource},
 };
-use crmd_core::fail_offset;
 use ocf_runner::Action;
+use protocol::action::fail_offset;
 use scheduler::{
     base_name,
     graph::{self, Graph},
@@ -104,7 +104,7 @@ pub struct Ordered {
     pub cib: Element,
     /// The operation in the transition graph.
     pub planned: graph::Action,
-    /// What its failure would add to the fail count: `1`, `INFINITY` or nothing ([`crmd_core::UNCOUNTED`]).
+    /// What its failure would add to the fail count: `1`, `INFINITY` or nothing ([`protocol::action::UNCOUNTED`]).
     pub fail_offset: String,
 }
 
@@ -354,7 +354,7 @@ impl OperationInputs {
         graph: &Graph,
         cib: Element,
     ) -> Result<Ordered, Failure> {
-        let agent = crmd_core::agent_action(found)
+        let agent = protocol::action::agent_action(found)
             .ok_or_else(|| Failure::no_such(format!("{} has no agent", self.primitive)))?;
         // Monitors and notifications of the same transition run after the start.
         let is_later = matches!(found.operation.as_str(), "monitor" | "notify")

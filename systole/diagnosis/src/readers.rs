@@ -5,7 +5,7 @@ use cib::{
     Element,
     agents::{Agent, Capability},
 };
-use crmd_core::copies::{READABLE, READERS_ON_PRIMARY, READERS_ON_STANDBY};
+use protocol::copies::{READABLE, READERS_ON_PRIMARY, READERS_ON_STANDBY};
 use scheduler::view::{Role, View};
 
 /// Gives each copy that has such a score the one for its role in this document.

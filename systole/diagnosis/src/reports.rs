@@ -1,7 +1,7 @@
 //! Fetches from crmd the runtime state that is not in the CIB, such as the quorum rules in force and the network links that are down.
 
 use client::source::Source;
-use crmd_core::v2::Reports;
+use protocol::reports::Reports;
 use std::time::Duration;
 
 /// The time that the daemon has for its answer.

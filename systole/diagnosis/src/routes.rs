@@ -10,7 +10,6 @@ use scheduler::view::View;
 
 /// One such resource.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Route {
     /// Its id.
     pub id: String,

@@ -60,9 +60,6 @@ use client::{
     source::{self, Source},
     time,
 };
-use crmd_core::electorate::Rules;
-use crmd_core::record::Record;
-use crmd_core::view::{Alone, Awaited, NodeView, PauseView, Waits};
 use failed_starts::FailedStart;
 use fencing::Fencing;
 pub use fencing::{Fenceable, Now, cost_of_losing, loss_costs, wiring};
@@ -75,6 +72,11 @@ use network::{Cut, DownLink, Link};
 pub(crate) use pair::Pair;
 pub(crate) use problems::can_fence;
 pub use problems::{Problem, of_drill, problem, starts_nothing};
+use protocol::{
+    electorate::Rules,
+    record::Record,
+    view::{Alone, Awaited, NodeView, PauseView, Waits},
+};
 use recorded::Recorded;
 use scheduler::{
     Memory,
@@ -198,14 +200,14 @@ fn state(source: &mut Source, before: Option<&NodeView>) -> Result<Option<NodeVi
     if source.is_file() {
         return Ok(None);
     }
-    let mut state = source.live()?.state().map_err(source::of_daemon)?;
+    let mut state = source.live()?.view().map_err(source::of_daemon)?;
     // A node that has just booted is not heard by all others yet, which is no broken path.
     if let Some(before) = before {
         network::keep_lasting(&mut state, before);
     } else if !network::cuts(&state).is_empty() {
         thread::sleep(BOOTED);
         let first = state;
-        state = source.live()?.state().map_err(source::of_daemon)?;
+        state = source.live()?.view().map_err(source::of_daemon)?;
         network::keep_lasting(&mut state, &first);
     }
     Ok(Some(state))
@@ -454,9 +456,9 @@ impl Cluster {
             continues: live.is_some_and(|l| l.continues_without_voters == Some(true)),
             keeps_votes: false,
             is_absence_explained: live.is_some_and(|l| {
-                l.concerns.iter().any(|c| {
-                    c.kind == crmd_core::generation::ABSENT || c.kind == "quorum" && c.is_hidden
-                })
+                l.concerns
+                    .iter()
+                    .any(|c| c.kind == protocol::view::ABSENT || c.kind == "quorum" && c.is_hidden)
             }),
             cannot_commit: live.is_some_and(|l| l.cannot_commit),
             unaccounted: live.map_or_else(Vec::new, unaccounted),
@@ -554,7 +556,7 @@ impl Answer {
             daemon.config().node.addresses.clone(),
             daemon.config().ports,
         );
-        let mut live = daemon.state().map_err(source::of_daemon)?;
+        let mut live = daemon.view().map_err(source::of_daemon)?;
         let (begun, first) = (Instant::now(), live.clone());
         let links = Background::start(move || network::ask(&first));
         let (mut document, is_limited) = visible_document(&mut source, Some(&live))?;

@@ -9,7 +9,6 @@ const LIMIT_S: &str = "2";
 
 /// A unit that could start the unit of a resource, with what to do about it.
 #[derive(Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Trigger {
     /// The unit of the resource.
     pub unit: String,

@@ -2,7 +2,7 @@
 
 use cib::Element;
 use client::source::Source;
-use crmd_core::view::{Awaited, NodeView, Wait};
+use protocol::view::{Awaited, NodeView, Wait};
 use scheduler::{
     Memory, base_name,
     graph::ActionKind,

@@ -3,7 +3,7 @@
 //! It changes what people are told, and lets a pair with `takeover-without-fencing=two-node` take over. It must never hold while a resource may have data.
 
 use cib::Element;
-use crmd_core::unfenced::{self, Holding};
+use protocol::unfenced::{self, Holding};
 use scheduler::view::{ResourceIndex, View};
 use std::{collections::BTreeSet, fmt};
 

@@ -381,7 +381,7 @@ fn set_option(cib: &mut Element, name: &str, value: &str) {
 fn change_node(cib: &mut Element, change: NodeChange, node: &str, now_s: i64) {
     let has_state = node_state(cib, node).is_some();
     if change == NodeChange::Fail && has_state && !scheduler::Options::of(cib, now_s).fencing {
-        *cib = crmd_core::what_if::lost(cib, node, now_s);
+        *cib = protocol::what_if::lost(cib, node, now_s);
         return;
     }
     let alone = scheduler::schedule(cib, now_s).left_alone;

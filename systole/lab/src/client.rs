@@ -4,12 +4,11 @@ use crate::{
     error::{LabError, said},
     layout::Layout,
 };
-use crmd_core::{
-    request::CibChange,
-    v2::{Request, Response},
+use proto::local::{CallRequest, QueryRequest, StateRequest, local_client::LocalClient};
+use protocol::{
+    request::{CibChange, Request, Response},
     view::NodeView,
 };
-use proto::local::{CallRequest, QueryRequest, StateRequest, local_client::LocalClient};
 use std::{future::Future, path::PathBuf, time::Duration};
 use tonic::transport::Channel;
 

@@ -18,11 +18,11 @@ use cib::{
     Element,
     patch::{self, Style},
 };
-use crmd_core::{v2::Request, view::NodeView};
 use diagnosis::{
     drill::{Effect, Forecast, failures},
     status::starts_nothing,
 };
+use protocol::{request::Request, view::NodeView};
 use scheduler::view::View;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -393,7 +393,11 @@ impl<'a> Cluster<'a> {
 
     /// Clears the failures of a resource.
     pub(crate) fn cleanup(&self, resource: &str) -> Result<(), LabError> {
-        let request = Request::cleanup(Some(resource.into()), None, true);
+        let request = Request::Cleanup {
+            resource: Some(resource.into()),
+            node: None,
+            failed_only: true,
+        };
         self.coordinator()?.call(&request, TOOL_LIMIT).map(drop)
     }
 

@@ -17,7 +17,7 @@ fn are_current() {
 }
 
 fn of_commands() -> String {
-    let text = source::read("systole/client/src/exit.rs");
+    let text = source::read("client/src/exit.rs");
     let mut codes = source::documented(r"pub const (\w+): u8 = (\d+);", &text);
     assert_eq!(codes.len(), text.matches("pub const ").count());
     codes.sort_by_key(|(.., number)| number.parse::<u8>().unwrap());

@@ -8,10 +8,9 @@ use client::{
     output::Output,
     source::{self, Source},
 };
-use crmd_core::{
+use protocol::{
     ids::NodeName,
-    request::{PRIVATE, UTILIZATION, set_and_name},
-    v2::{Request, Response},
+    request::{PRIVATE, Request, Response, UTILIZATION, set_and_name},
 };
 use std::{ffi::OsString, process::ExitCode};
 

@@ -14,8 +14,8 @@ use client::{
     output::Output,
     source::{Source, of_daemon},
 };
-use crmd_core::{disclosure::Disclosure, v2::Request};
 use proto::fencing::KeepRequest;
+use protocol::{disclosure::Disclosure, request::Request};
 use scheduler::view::View;
 use std::{
     cell::LazyCell,
@@ -218,7 +218,7 @@ impl Cluster {
         let mut source = Source::from_environment()?;
         let daemon = source.live()?;
         let dir = daemon.config().paths.secrets_dir();
-        let members = daemon.view().map_err(of_daemon)?.into_members();
+        let members = daemon.view().map_err(of_daemon)?.members;
         let names = |is_here| {
             members
                 .iter()

@@ -19,10 +19,9 @@ use client::{
     nodes::{self, Node},
     time,
 };
-use crmd_core::{
+use protocol::{
     electorate::{Majority, Rules},
-    v2::NodeView,
-    view::MemberView,
+    view::{MemberView, NodeView},
 };
 use std::{
     ffi::OsString,

@@ -340,7 +340,7 @@ fn found_out(source: &Source, place: &Place, wanted: &Wanted) -> Option<String> 
         return None;
     };
     let watchdog = (cluster::HAVE_WATCHDOG.name, cluster::HAVE_WATCHDOG.default);
-    let mut known = crmd_core::software::OF_COORDINATOR
+    let mut known = protocol::software::OF_COORDINATOR
         .into_iter()
         .chain([watchdog]);
     let (_, value) = known.find(|(known, _)| known == name)?;

@@ -9,7 +9,7 @@ use client::{
     output::Output,
     source::{self, Source},
 };
-use crmd_core::v2::Request;
+use protocol::request::Request;
 use std::{ffi::OsString, process::ExitCode};
 
 /// The fail count at which a resource never starts on the node again.
@@ -128,11 +128,11 @@ impl Arguments {
         if self.operation.is_none()
             && let Source::Live(daemon) = source
         {
-            let request = Request::cleanup(
-                Some(self.resource.clone()),
-                Some(node.name.as_str().into()),
-                true,
-            );
+            let request = Request::Cleanup {
+                resource: Some(self.resource.clone()),
+                node: Some(node.name.as_str().into()),
+                failed_only: true,
+            };
             let answer = daemon.request(&request, None);
             return answer.map(drop).map_err(source::of_daemon);
         }

@@ -11,9 +11,9 @@ use client::{
     output::Output,
     source::{self, Source},
 };
-use crmd_core::{
-    v2::{NodeView, Request},
-    view::MemberView,
+use protocol::{
+    request::Request,
+    view::{MemberView, NodeView},
 };
 use std::{ffi::OsString, process::ExitCode};
 
@@ -219,12 +219,12 @@ fn remove(source: &mut Source, node: &str, force: bool) -> Result<u8, Failure> {
         return Err(Failure::usage(text));
     }
     let daemon = source.live()?;
-    let members = daemon.view().map_err(source::of_daemon)?.into_members();
+    let members = daemon.view().map_err(source::of_daemon)?.members;
     if !members.iter().any(|m| *m.node == *node) {
         return forget(source, node);
     }
     let node = node.into();
-    let answer = daemon.request(&Request::remove_member(node), None);
+    let answer = daemon.request(&Request::RemoveMember { node }, None);
     answer.map_err(source::of_daemon)?;
     Ok(exit::OK)
 }

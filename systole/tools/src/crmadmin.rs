@@ -8,10 +8,7 @@ use client::{
     output::Output,
     source::{self, Source},
 };
-use crmd_core::{
-    ids::Term,
-    v2::{NodeView, Request},
-};
+use protocol::{ids::Term, request::Request, view::NodeView};
 use std::{
     ffi::OsString,
     process::ExitCode,
@@ -227,7 +224,7 @@ fn read_kinds(text: &str) -> Result<Vec<Kind>, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crmd_core::view::MemberView;
+    use protocol::view::MemberView;
 
     /// Asks for beta, which is in this state and was last heard this long before the question, or is heard all the time.
     fn ask(state: &str, silent_ms: Option<u64>) -> Result<&'static str, u8> {

@@ -14,12 +14,12 @@ use client::{
     source,
     values::{parameter, time_ms},
 };
-use crmd_core::{
-    v2::{self, Request},
-    view::Alone,
-};
 use diagnosis::fence_agents;
 use proto::fencing::AskRequest;
+use protocol::{
+    request::{Request, Response},
+    view::Alone,
+};
 use show::{CommandResult, Event};
 use std::{
     ffi::OsString,
@@ -444,7 +444,7 @@ fn metadata(arguments: &Arguments) -> Result<CommandResult, DaemonError> {
 
 fn forget(target: &str) -> Result<CommandResult, DaemonError> {
     let one = (target != "*").then(|| target.into());
-    let request = Request::forget_fencing(one);
+    let request = Request::ForgetFencing { target: one };
     Daemon::connect()?.request(&request, Some(ANSWER_LIMIT))?;
     let whom = match target {
         "*" => "all nodes",
@@ -472,10 +472,12 @@ fn document() -> Option<cib::Element> {
 /// that of this node.
 fn events(target: &str) -> Result<(Vec<Event>, bool), DaemonError> {
     let target = (target != "*").then(|| target.to_owned());
-    let request = v2::Request::fence_history(target.as_deref().map(Into::into));
+    let request = Request::FenceHistory {
+        target: target.as_deref().map(Into::into),
+    };
     let answer = Daemon::connect().and_then(|mut d| d.request(&request, Some(ANSWER_LIMIT)));
     match answer {
-        Ok(v2::Response::FenceHistory(records)) => {
+        Ok(Response::FenceHistory(records)) => {
             Ok((records.into_iter().map(Event::from).collect(), true))
         }
         Ok(other) => Err(DaemonError::Answer(format!("{other:?}"))),

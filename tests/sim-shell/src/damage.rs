@@ -78,7 +78,7 @@ impl Harness<'_> {
         let world = self.world.lock();
         let is_whole = world.machines.iter().all(|m| m.alive && !m.is_damaged);
         let name = &world.machines[one].name;
-        let serves = |view: &crmd_core::view::NodeView| {
+        let serves = |view: &protocol::view::NodeView| {
             let mut others = view.members.iter().filter(|m| *m.node != **name);
             view.quorate && others.any(|m| m.votes && m.state == "online")
         };

@@ -12,7 +12,7 @@ use crate::{
     users::{self, RESOURCES},
     world::{Order, Program, World},
 };
-use crmd_core::view::NodeView;
+use protocol::view::NodeView;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{
     collections::{BTreeMap, BTreeSet},

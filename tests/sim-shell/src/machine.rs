@@ -8,9 +8,10 @@ use crate::{
 };
 use crmd::machine::{Clock, Disk, Machine, Now, SimulatedAgents, Work as Workers};
 use crmd_core::{
-    command::{AgentAction, ExecId},
+    command::ExecId,
     input::{AgentOutcome, ExecStatus},
 };
+use protocol::action::AgentAction;
 use sim::actual_events::ActualEvent;
 use std::{
     collections::BTreeMap,

@@ -3,10 +3,7 @@
 
 use crate::{network::MachineId, users, world::World};
 use cib::{Element, patch};
-use crmd_core::{
-    request::{CibChange, RefusalKind},
-    v2::{Request, Response},
-};
+use protocol::request::{CibChange, RefusalKind, Request, Response};
 use sim::configuration::change;
 use std::time::Duration;
 use tokio::time::sleep;

@@ -8,9 +8,9 @@ use crate::{
     world::{Order, World},
 };
 use crmd::Client;
-use crmd_core::{
-    entry::Ports,
-    v2::{Request, Response},
+use protocol::{
+    member::Ports,
+    request::{Request, Response},
     view::NodeView,
 };
 use rand::RngExt;
@@ -93,7 +93,11 @@ async fn clean_up(world: &World) -> turmoil::Result {
         if !world.lock().healed {
             continue;
         }
-        let everything = Request::cleanup(None, None, true);
+        let everything = Request::Cleanup {
+            resource: None,
+            node: None,
+            failed_only: true,
+        };
         let members = world.lock().members();
         for machine in 0..members {
             if ask(world, machine, everything.clone()).await.is_some() {
@@ -117,15 +121,18 @@ async fn join(world: &World, machine: MachineId) -> u64 {
     };
     let digest = format!("{machine:064x}{mark}");
     loop {
-        let token = Request::make_token(digest.clone(), 600);
-        let wish = Request::join(
-            digest.clone(),
-            String::new(),
-            node.as_str().into(),
-            vec![address.clone()],
-            Ports::default(),
-            false,
-        );
+        let token = Request::MakeToken {
+            digest: digest.clone(),
+            valid_s: 600,
+        };
+        let wish = Request::Join {
+            digest: digest.clone(),
+            key: String::new(),
+            node: node.as_str().into(),
+            addresses: vec![address.clone()],
+            ports: Ports::default(),
+            witness: false,
+        };
         if ask(world, 0, token).await == Some(Response::Done)
             && let Some(Response::Joined { member, .. }) = ask(world, 0, wish).await
         {

@@ -7,7 +7,7 @@ use crate::{
     unix_sockets::Sockets,
 };
 use crmd::Client;
-use crmd_core::view::NodeView;
+use protocol::view::NodeView;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use sim::{
     actual_events::{ActualEvent, Place},

@@ -1,6 +1,6 @@
 //! What really happens, regardless of what the nodes believe. Every checker receives these events.
 
-use crmd_core::ids::{Index, Life, NodeName, Term};
+use protocol::ids::{Index, Life, NodeName, Term};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A place where a resource can be active: a machine and one of its boots, whatever the machine's daemon calls them.

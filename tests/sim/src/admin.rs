@@ -11,11 +11,10 @@ use crate::{
     wanted::{Kind, section},
     world::World,
 };
-use crmd_core::{
-    generation::{ABSENT, STALE_DATA},
+use protocol::{
     ids::NodeName,
-    v2::{Request, Response},
-    view::{Alone, Concern, TakeoverView, Waits},
+    request::{Request, Response},
+    view::{ABSENT, Alone, Concern, STALE_DATA, TakeoverView, Waits},
 };
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -147,13 +146,13 @@ impl World<'_> {
     pub(crate) fn pause_fencing(&mut self) {
         let one = self.rng.chance(300);
         let node = self.rng.index(self.universe.machines());
-        let request = Request::pause_fencing(
-            one.then(|| self.hosts[node].name.clone()),
-            self.rng.range(20_000, 30_000),
-            self.rng.chance(500),
-            "work".to_owned(),
-            "root/sim".to_owned(),
-        );
+        let request = Request::PauseFencing {
+            node: one.then(|| self.hosts[node].name.clone()),
+            for_ms: self.rng.range(20_000, 30_000),
+            refuses: self.rng.chance(500),
+            reason: "work".to_owned(),
+            origin: "root/sim".to_owned(),
+        };
         let begins_ms = self.rng.below(20_000);
         self.steps.push_back(Step::Wait(begins_ms));
         self.steps.push_back(Step::Ask(request));
@@ -204,7 +203,7 @@ impl World<'_> {
         // A node that is fenced repeatedly for a failed stop is kept in standby. Clearing the fencing history ends that standby
         // (fencing-failures.md).
         if self.universe.stops_fail {
-            let forget = Request::forget_fencing(None);
+            let forget = Request::ForgetFencing { target: None };
             self.steps.push_back(Step::Ask(forget));
         }
     }
@@ -237,7 +236,7 @@ impl World<'_> {
         self.steps.push_back(Step::Wait(TAKEOVER_AFTER_MS));
         self.steps.push_back(Step::Do(Deed::GiveUpLost));
         let origin = "root/sim".to_owned();
-        let request = Request::take_over(origin);
+        let request = Request::TakeOver { origin };
         self.steps.push_back(Step::AskAt(best, request));
         // If that node leads by now, it gives up nobody.
         for node in 0..self.universe.nodes {
@@ -465,7 +464,7 @@ impl World<'_> {
             // The answer to the step that is put off must not be taken for the takeover's.
             self.asked.retain(|_, asked| asked.purpose != Purpose::Step);
             self.steps
-                .push_front(Step::AskAt(node, Request::take_over(origin)));
+                .push_front(Step::AskAt(node, Request::TakeOver { origin }));
             self.given_up += 1;
             // The takeover holds promotions for the machines that it removes, and their disks can no longer tell.
             for host in self.hosts.iter_mut().filter(|h| !h.is_remote()) {

@@ -11,10 +11,13 @@ use crate::{
     world::{Event, World},
 };
 use crmd_core::{
-    command::{AgentAction, ExecId},
+    command::ExecId,
+    input::{AgentOutcome, ExecStatus, Input},
+};
+use protocol::{
+    action::AgentAction,
     copies::{self, Report, State},
-    input::{AgentOutcome, ExecStatus},
-    v2::{Input, Request},
+    request::Request,
 };
 
 /// A running service: a resource, and the address it was started with.
@@ -124,11 +127,11 @@ impl World<'_> {
         if self.keeping(&resource).is_some() {
             self.set_score(node, &resource, &action.operation);
         } else if self.is_database(&resource) {
-            let request = Request::attribute(
-                self.hosts[node].name.clone(),
-                format!("master-{resource}"),
+            let request = Request::Attribute {
+                node: self.hosts[node].name.clone(),
+                name: format!("master-{resource}"),
                 value,
-            );
+            };
             self.ask_at(node, request, Purpose::Agent);
         }
     }
@@ -307,7 +310,7 @@ impl World<'_> {
             exec_ms: self.now - began_ms,
             queue_ms: 0,
         };
-        self.input(node, Input::agent_done(exec, outcome));
+        self.input(node, Input::AgentDone { exec, outcome });
         if let Some(action) = observed {
             self.observe(node, &action, rc);
         }
@@ -346,11 +349,11 @@ impl World<'_> {
             }
             _ => return,
         };
-        let request = Request::attribute(
-            self.hosts[node].name.clone(),
-            copies::attribute(&service.0),
-            state.map(|state| Report::of(state).to_value()),
-        );
+        let request = Request::Attribute {
+            node: self.hosts[node].name.clone(),
+            name: copies::attribute(&service.0),
+            value: state.map(|state| Report::of(state).to_value()),
+        };
         self.ask_at(node, request, Purpose::Agent);
     }
 

@@ -17,7 +17,7 @@ use crate::{
     wanted::{Kind, Resource},
     world::{Schedule, World},
 };
-use crmd_core::{command::AgentAction, v2::Request};
+use protocol::{action::AgentAction, request::Request};
 use rest::Rest;
 
 /// How long the cluster is left alone after a start or a promotion has broken. That is longer than the pause after three failures.

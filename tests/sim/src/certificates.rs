@@ -4,7 +4,8 @@
 //! behind. After a removal, a member that it knows must also vouch for the key.
 
 use crate::{host::Host, world::World};
-use crmd_core::{ids::RaftId, state::Replicated};
+use crmd_core::state::Replicated;
+use protocol::ids::RaftId;
 use std::sync::Arc;
 
 /// After a daemon has had a quorum for this long, it takes its list of members for complete (`catch_up_ms`).

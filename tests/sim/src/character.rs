@@ -6,7 +6,7 @@ use crate::{
     rng::Rng,
     slow, watchdog,
 };
-use crmd_core::settings::Settings;
+use protocol::settings::Settings;
 
 /// What happens to a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

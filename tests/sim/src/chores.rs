@@ -18,7 +18,7 @@ use crate::{
     host::{Lost, Power, Standing},
     world::World,
 };
-use crmd_core::v2::{Request, Response};
+use protocol::request::{Request, Response};
 
 /// The time after which a shutdown no longer waits for the daemon.
 const STOPS_MS: u64 = 60_000;

@@ -10,11 +10,8 @@ use crate::{
     world::{Event, World},
 };
 use cib::Element;
-use crmd_core::{
-    input::ClientId,
-    request::RefusalKind,
-    v2::{Input, Request, Response},
-};
+use crmd_core::input::{ClientId, Input};
+use protocol::request::{RefusalKind, Request, Response};
 
 /// Time after which a client gives up.
 const PATIENCE_MS: u64 = 14_000;
@@ -139,9 +136,9 @@ impl World<'_> {
         if let Some(daemon) = self.hosts[node].daemon.as_mut() {
             let term = daemon.leads_in;
             daemon.inbox.extend([
-                Input::leader(term, None),
-                Input::leader(term, leader),
-                Input::leader_ready(term),
+                Input::Leader { term, leader: None },
+                Input::Leader { term, leader },
+                Input::LeaderReady { term },
             ]);
             self.pump(node);
         }
@@ -205,11 +202,11 @@ impl World<'_> {
     fn attribute(&mut self) {
         let node = self.rng.index(self.universe.machines());
         let value = self.rng.below(100);
-        let request = Request::attribute(
-            self.hosts[node].name.clone(),
-            "sim-attribute".to_owned(),
-            Some(value.to_string()),
-        );
+        let request = Request::Attribute {
+            node: self.hosts[node].name.clone(),
+            name: "sim-attribute".to_owned(),
+            value: Some(value.to_string()),
+        };
         self.ask(request, Purpose::Noise);
     }
 
@@ -252,15 +249,15 @@ impl World<'_> {
     pub(crate) fn request_to_fence(&mut self, target: usize) -> Request {
         let target = self.hosts[target].name.clone();
         self.note(None, format_args!("fencing of {target} is requested"));
-        Request::fence(
+        Request::Fence {
             target,
-            "reboot".to_owned(),
-            match self.universe.twist {
+            action: "reboot".to_owned(),
+            timeout_ms: match self.universe.twist {
                 Twist::SlowFencing | Twist::SlowMachines => 60_000,
                 _ => 10_000,
             },
-            "root/sim".to_owned(),
-        )
+            origin: "root/sim".to_owned(),
+        }
     }
 
     pub(crate) fn ask(&mut self, request: Request, purpose: Purpose) {
@@ -303,7 +300,7 @@ impl World<'_> {
             what: (!long).then(|| format!("{request:?}")),
         };
         self.asked.insert(client, asked);
-        let input = Input::client(client, request);
+        let input = Input::Client { client, request };
         self.after(0, Event::ForDaemon { node, epoch, input });
         self.after(patience_ms, Event::Patience { client, epoch });
     }
@@ -327,7 +324,7 @@ impl World<'_> {
         let Some(asked) = self.asked.remove(&client) else {
             return;
         };
-        let (node, input) = (asked.node, Input::client_gone(client));
+        let (node, input) = (asked.node, Input::ClientGone { client });
         let host = &self.hosts[node];
         let worked = host.epoch() == Some(epoch) && !host.paused && host.woke_ms <= asked.asked_ms;
         if let Some(what) = asked.what.filter(|_| worked) {

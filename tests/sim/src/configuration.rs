@@ -1,6 +1,6 @@
 //! Pieces of configuration, as an administrator writes them.
 
-use crmd_core::{request::CibChange, v2::Request};
+use protocol::request::{CibChange, Request};
 
 /// Returns `crm_config` with fencing and its timeouts.
 #[must_use]

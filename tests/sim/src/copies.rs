@@ -7,7 +7,7 @@ use crate::{
     wanted::Keeping, world::World,
 };
 use cib::Element;
-use crmd_core::v2::Request;
+use protocol::request::Request;
 use std::collections::BTreeSet;
 
 /// The promotion score of a primary.
@@ -186,11 +186,11 @@ impl World<'_> {
             replica.since_ms = now;
             replica.reached.clear();
         }
-        let request = Request::attribute(
-            self.hosts[node].name.clone(),
-            format!("master-{resource}"),
-            score.map(|score| score.to_string()),
-        );
+        let request = Request::Attribute {
+            node: self.hosts[node].name.clone(),
+            name: format!("master-{resource}"),
+            value: score.map(|score| score.to_string()),
+        };
         self.ask_at(node, request, Purpose::Agent);
     }
 

@@ -8,7 +8,7 @@ use crate::{
     wanted::{ADDRESSES, Kind, section},
     world::World,
 };
-use crmd_core::v2::Request;
+use protocol::request::Request;
 
 /// Pause before the next step of the same piece, from and to.
 const PAUSE_MS: (u64, u64) = (200, 6_000);
@@ -279,7 +279,7 @@ impl World<'_> {
             self.confirm_down(node);
         }
         if self.rng.chance(600) {
-            let removal = Request::remove_member(name);
+            let removal = Request::RemoveMember { node: name };
             self.steps.push_back(Step::AskBeside(node, removal));
         }
         self.wait();
@@ -288,7 +288,10 @@ impl World<'_> {
 
     /// Confirms that a machine is down, which is true.
     pub(crate) fn confirm_down(&mut self, node: usize) {
-        let request = Request::confirm_down(self.hosts[node].name.clone(), "root/sim".to_owned());
+        let request = Request::ConfirmDown {
+            target: self.hosts[node].name.clone(),
+            origin: "root/sim".to_owned(),
+        };
         self.steps.push_back(Step::AskBeside(node, request));
     }
 
@@ -337,7 +340,11 @@ impl World<'_> {
 
 /// Returns a request that erases the history of a resource, or of all.
 pub(crate) fn refresh(resource: Option<String>) -> Request {
-    Request::cleanup(resource, None, false)
+    Request::Cleanup {
+        resource,
+        node: None,
+        failed_only: false,
+    }
 }
 
 /// Returns a request that sets a cluster option.

@@ -11,11 +11,11 @@ use crate::{
 use crmd_core::{
     Node,
     broken::Omission,
-    command::{NO_RESULT, Severity},
-    ids::{Now, RaftId},
-    input::{FenceOutcome, ProposeError},
-    v2::{Command, Entry, Input},
+    command::{Command, NO_RESULT, Severity},
+    entry::Entry,
+    input::{FenceOutcome, Input, ProposeError},
 };
+use protocol::ids::{Now, RaftId};
 use std::{
     any::Any,
     collections::BTreeSet,
@@ -169,7 +169,7 @@ impl World<'_> {
                 Some(to) if to != node => self.post(node, to, Parcel::Core(message)),
                 Some(_) => {
                     let from = to;
-                    let input = Input::received(from, message);
+                    let input = Input::Received { from, message };
                     self.after(0, Event::ForDaemon { node, epoch, input });
                 }
                 None => {}
@@ -228,7 +228,11 @@ impl World<'_> {
                     Ok((decision, causes)) => {
                         MEMORY.set(memory);
                         let (decision, causes) = (Box::new(decision), Some(Box::new(causes)));
-                        let input = Input::scheduled(run, decision, causes);
+                        let input = Input::Scheduled {
+                            run,
+                            decision,
+                            causes,
+                        };
                         let took_ms = self.rng.range(1, 15);
                         self.after(took_ms, Event::ForDaemon { node, epoch, input });
                     }
@@ -244,12 +248,12 @@ impl World<'_> {
             Command::Fence { order, .. } => {
                 let reason = "there is no other device".to_owned();
                 let (intent, outcome) = (order.intent, FenceOutcome::Failed { reason });
-                let input = Input::fence_done(intent, outcome);
+                let input = Input::FenceDone { intent, outcome };
                 self.after(1, Event::ForDaemon { node, epoch, input });
             }
             Command::Reply {
                 client,
-                response: crmd_core::v2::Response::Lockspaces(view),
+                response: protocol::request::Response::Lockspaces(view),
                 ..
             } => self.view_for_locks(node, client, view),
             Command::Reply {
@@ -290,7 +294,6 @@ impl World<'_> {
             | Command::TrustLog
             | Command::Log { .. }
             | Command::Alert(_) => {}
-            other => unreachable!("the simulator cannot carry out {other:?}"),
         }
     }
 
@@ -344,13 +347,13 @@ impl World<'_> {
         };
         let end @ (term, index) = daemon.raft.store().last();
         if std::mem::replace(&mut daemon.reported_end, end) != end {
-            daemon.inbox.push_back(Input::log_ends(term, index));
+            daemon.inbox.push_back(Input::LogEnds { term, index });
         }
         let voters = &daemon.raft.store().config().1.voters;
         if *voters != daemon.reported_voters {
             let voters = voters.clone();
             daemon.reported_voters.clone_from(&voters);
-            daemon.inbox.push_back(Input::voters_in_log(voters));
+            daemon.inbox.push_back(Input::VotersInLog { voters });
         }
     }
 
@@ -362,21 +365,24 @@ impl World<'_> {
             Output::ForcedOut(down) => return self.look_at(&down),
             Output::Leader(term, leader) => {
                 let leader = leader.and_then(|l| name(self, l));
-                vec![Input::leader(term, leader)]
+                vec![Input::Leader { term, leader }]
             }
-            Output::Ready(term) => vec![Input::leader_ready(term)],
+            Output::Ready(term) => vec![Input::LeaderReady { term }],
             Output::Apply(index, payload) => {
                 self.tell_commit(node, index);
                 applied(index, self.perhaps_flipped(node, payload))
             }
             Output::Installed(snapshot) => vec![
-                Input::snapshot_installed(snapshot.data.clone(), snapshot.index),
+                Input::SnapshotInstalled {
+                    snapshot: snapshot.data.clone(),
+                    index: snapshot.index,
+                },
                 members(&snapshot.config),
             ],
             Output::Proposed(proposal, result) => {
                 let result =
                     result.map_err(|l| ProposeError::NotLeader(l.and_then(|l| name(self, l))));
-                vec![Input::proposed(proposal, result)]
+                vec![Input::Proposed { proposal, result }]
             }
         };
         if let Some(daemon) = self.hosts[node].daemon.as_mut() {
@@ -518,7 +524,7 @@ impl World<'_> {
     fn show_command(&mut self, node: usize, command: &Command) {
         match command {
             Command::Send {
-                message: crmd_core::v2::Message::Beat(_),
+                message: crmd_core::message::Message::Beat(_),
                 ..
             } => {}
             Command::Log {
@@ -557,7 +563,7 @@ fn with_another_address(patch: &str) -> Option<String> {
 }
 
 fn applied(index: u64, payload: Payload) -> Vec<Input> {
-    let entry = |entry| Input::applied(index, entry);
+    let entry = |entry| Input::Applied { index, entry };
     match payload {
         Payload::Blank => vec![entry(Entry::Blank)],
         Payload::Fact(fact) => vec![entry((*fact).clone())],
@@ -566,11 +572,14 @@ fn applied(index: u64, payload: Payload) -> Vec<Input> {
 }
 
 fn members(config: &crate::raft::Config) -> Input {
-    Input::raft_members(config.voters.clone(), config.learners.clone())
+    Input::RaftMembers {
+        voters: config.voters.clone(),
+        learners: config.learners.clone(),
+    }
 }
 
 fn is_beat(input: &Input) -> bool {
-    use crmd_core::v2::Message;
+    use crmd_core::message::Message;
     matches!(
         input,
         Input::Tick

@@ -11,7 +11,7 @@ use crate::{
     wanted::Kind,
     world::World,
 };
-use crmd_core::command::AgentAction;
+use protocol::action::AgentAction;
 
 impl World<'_> {
     /// Makes the probe and the stop of one resource fail on every node, until the simulation ends all faults. Then requests a refresh of the

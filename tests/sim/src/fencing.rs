@@ -14,12 +14,11 @@ use crate::{
     world::{Event, World},
 };
 use cib::fencing::Purpose as Reason;
-use crmd_core::{
-    command::FenceOrder,
-    entry::Grade,
+use crmd_core::input::{DeviceSays, FenceOutcome, Input};
+use protocol::{
+    fencing::{FenceOrder, Grade},
     ids::{NodeName, RaftId},
-    input::{DeviceSays, FenceOutcome},
-    v2::{Input, Request},
+    request::Request,
     view::WIRING,
 };
 
@@ -139,7 +138,7 @@ impl World<'_> {
             by: self.hosts[node].name.clone(),
             tried: String::new(),
         };
-        let input = Input::fence_done(intent, outcome);
+        let input = Input::FenceDone { intent, outcome };
         self.after(1, Event::ForDaemon { node, epoch, input });
     }
 
@@ -231,7 +230,7 @@ impl World<'_> {
             is_on,
         };
         let said = is_on.map(says).into_iter().collect();
-        let (node, input) = (by, Input::power_said(peer, said));
+        let (node, input) = (by, Input::PowerSaid { peer, said });
         self.after(took_ms, Event::ForDaemon { node, epoch, input });
     }
 
@@ -379,7 +378,7 @@ impl World<'_> {
             let target = Some(self.hosts[*node].name.clone());
             self.statistics.interventions += 1;
             self.steps
-                .push_back(Step::Ask(Request::forget_fencing(target)));
+                .push_back(Step::Ask(Request::ForgetFencing { target }));
         }
     }
 
@@ -478,7 +477,7 @@ impl World<'_> {
     fn fence_report(&mut self, shot: &Shot, outcome: FenceOutcome) {
         let intent = shot.order.intent.clone();
         let (node, epoch) = (shot.by, shot.epoch);
-        let input = Input::fence_done(intent, outcome);
+        let input = Input::FenceDone { intent, outcome };
         self.after(1, Event::ForDaemon { node, epoch, input });
     }
 

@@ -12,11 +12,10 @@ use crate::{
     world::{Event, World},
 };
 use cib::Element;
-use crmd_core::{
-    command::FenceOrder,
-    generation,
+use crmd_core::{generation, input::Input};
+use protocol::{
+    fencing::FenceOrder,
     ids::{RaftId, Term},
-    v2::Input,
     view::Concern,
 };
 
@@ -113,7 +112,7 @@ impl World<'_> {
                 Event::ForDaemon {
                     node,
                     epoch,
-                    input: Input::storage(trouble),
+                    input: Input::Storage { trouble },
                 },
             );
             for at_ms in [3_000, 20_000, 40_000] {
@@ -138,7 +137,7 @@ impl World<'_> {
         }
         // The core may have asked for an election meanwhile.
         daemon.raft.campaign(now);
-        self.input(node, Input::storage(None));
+        self.input(node, Input::Storage { trouble: None });
     }
 
     /// Replaces a node's log by that of another, and restarts its daemon.

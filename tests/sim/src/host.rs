@@ -9,14 +9,11 @@ use crate::{
     remotes::Remote,
     world::Event,
 };
-use crmd_core::{
-    Node,
-    command::ProposalId,
-    entry::Member,
+use crmd_core::{Node, command::ProposalId, entry::Entry, input::Input, journal::JournalRecord};
+use protocol::{
     ids::{Incarnation, Life, NodeName, Now, RaftId, Term},
-    journal::JournalRecord,
+    member::Member,
     sides,
-    v2::{Entry, Input},
 };
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},

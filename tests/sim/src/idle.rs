@@ -7,7 +7,7 @@ use crate::{
     world::World,
 };
 use cib::Element;
-use crmd_core::view::NodeView;
+use protocol::view::NodeView;
 
 impl World<'_> {
     /// Returns what is still wrong after all repairs. With `idle` the coordinator must also have nothing to do.

@@ -12,10 +12,11 @@ use crate::{
     host::Power,
     world::{Event, World},
 };
-use crmd_core::{input::ClientId, lockspaces::View};
+use crmd_core::input::ClientId;
 use daemon::{Daemon, Files, Link};
 use dlm_core::plocks::Message;
 use kernel::Kernel;
+use protocol::lockspaces::View;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The names of the file systems.

@@ -11,7 +11,7 @@ use crate::{
 use crmd_core::{
     Identity, Node,
     agents::{AgentName, Declared},
-    v2::Input,
+    input::Input,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -170,7 +170,7 @@ impl World<'_> {
             restart: Some(BTreeSet::new()),
             ..Declared::default()
         };
-        self.input(node, Input::agent_declares(agent, declared));
+        self.input(node, Input::AgentDeclares { agent, declared });
     }
 
     /// Ends the daemon's process. Agents keep running.

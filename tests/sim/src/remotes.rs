@@ -19,7 +19,7 @@ use crate::{
     wanted::{CONNECT_S, Kind, Resource},
     world::World,
 };
-use crmd_core::entry::{Member, Ports};
+use protocol::member::{Member, Ports};
 use std::ops::Range;
 
 /// What a machine has as a remote node.

@@ -12,7 +12,8 @@ use crate::{
     trace::{Keep, Trace},
     world::{Event, Schedule, Statistics, World},
 };
-use crmd_core::{broken::Breakage, ids::RaftId};
+use crmd_core::broken::Breakage;
+use protocol::ids::RaftId;
 use std::{
     collections::BTreeSet,
     fmt::{self, Write},

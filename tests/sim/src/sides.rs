@@ -4,10 +4,8 @@ use crate::{
     certificates::Verdict,
     world::{Event, World},
 };
-use crmd_core::{
-    sides::{Speaker, Standing},
-    v2::Input,
-};
+use crmd_core::input::Input;
+use protocol::sides::{Speaker, Standing};
 
 /// The pause between two rounds of questions.
 const PAUSE_MS: u64 = 500;
@@ -66,7 +64,10 @@ impl World<'_> {
         );
         let speaker = Speaker::new(host.name.clone(), host.credentials.key.clone(), is_member);
         if let Some((daemon, epoch)) = host.daemon.as_ref().zip(self.hosts[node].epoch()) {
-            let input = Input::side_heard(speaker, daemon.standing.report.clone());
+            let input = Input::SideHeard {
+                from: speaker,
+                report: daemon.standing.report.clone(),
+            };
             self.after(1, Event::ForDaemon { node, epoch, input });
         }
     }

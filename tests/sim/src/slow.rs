@@ -18,7 +18,7 @@ use crate::{
     wanted::Kind,
     world::{Event, World},
 };
-use crmd_core::{command::AgentAction, v2::Request};
+use protocol::{action::AgentAction, request::Request};
 
 /// How long the faults and the work last.
 pub(crate) const LASTS_MS: u64 = 200_000;

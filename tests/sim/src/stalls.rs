@@ -10,7 +10,7 @@ use crate::{
     world::{Event, World},
 };
 use cib::options::cluster::STALL_TOLERANCE;
-use crmd_core::v2::Request;
+use protocol::request::Request;
 
 /// The shortest and the longest tolerance that is set.
 const TOLERANCES_MS: (u64, u64) = (1_500, 9_000);

@@ -14,7 +14,7 @@ use crate::{
     wanted::Kind,
     world::{Event, World},
 };
-use crmd_core::v2::Request;
+use protocol::request::Request;
 
 impl World<'_> {
     /// Causes the trouble of this universe.

@@ -7,7 +7,7 @@ use crate::{
     rng::Rng,
     slow,
 };
-use crmd_core::v2::Request;
+use protocol::request::Request;
 
 /// The kind of a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use crate::{
     host::Power,
     world::{Event, World},
 };
-use crmd_core::v2::Input;
+use crmd_core::input::Input;
 
 /// Time from the last feeding to the reset.
 pub(crate) const TIMEOUT_MS: u64 = 5_000;

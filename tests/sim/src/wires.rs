@@ -11,11 +11,10 @@ use crate::{
 };
 use crmd_core::{
     broken::Omission,
-    ids::RaftId,
-    input::HostFinding,
-    message::{OrderKind, PeerIdentity},
-    v2::{Input, Message},
+    input::{HostFinding, Input},
+    message::{Message, OrderKind, PeerIdentity},
 };
+use protocol::ids::RaftId;
 
 /// For how long after a device's "off" the core still expects messages of the target: two heartbeats.
 const LATE_MS: u64 = 400;
@@ -110,7 +109,7 @@ impl World<'_> {
         self.exchange_sides(node, peer);
         if let Some(epoch) = self.hosts[node].epoch().filter(|_| self.hears(node, peer)) {
             let by = self.hosts[peer].name.clone();
-            let input = Input::disowned(by);
+            let input = Input::Disowned { by };
             self.after(1, Event::ForDaemon { node, epoch, input });
         }
     }
@@ -121,7 +120,7 @@ impl World<'_> {
         if are_full && self.hosts[peer].daemon.is_some() && self.hears(node, peer) {
             let id = self.hosts[peer].member.raft_id;
             self.guarded(node, "meet a stranger", |core, now| {
-                core.take(now, Input::met_stranger(id))
+                core.take(now, Input::MetStranger { id })
             });
         }
     }
@@ -150,14 +149,14 @@ impl World<'_> {
 
     fn greeting_of(&self, from: usize) -> Input {
         let host = &self.hosts[from];
-        Input::greeted(
-            host.name.clone(),
-            PeerIdentity {
+        Input::Greeted {
+            from: host.name.clone(),
+            daemon: PeerIdentity {
                 life: host.life.clone(),
                 incarnation: host.incarnation,
             },
-            Some(host.member.clone()),
-        )
+            member: Some(host.member.clone()),
+        }
     }
 
     fn transmit(&mut self, from: usize, to: usize, lane: Lane, parcel: Parcel) {
@@ -264,7 +263,7 @@ impl World<'_> {
     pub(crate) fn closed(&mut self, node: usize, epoch: u64, peer: usize) {
         if self.hosts[node].epoch() == Some(epoch) {
             let peer = self.hosts[peer].name.clone();
-            self.input(node, Input::link_closed(peer));
+            self.input(node, Input::LinkClosed { peer });
         }
     }
 
@@ -289,7 +288,7 @@ impl World<'_> {
             Parcel::Core(message) => {
                 self.hosts[to].heard_ms = self.hosts[to].heard_ms.max(way.sent_ms);
                 let from = self.hosts[from].name.clone();
-                self.input(to, Input::received(from, message));
+                self.input(to, Input::Received { from, message });
             }
             Parcel::Raft([id, meant], wire) => {
                 let now = self.now;
@@ -344,7 +343,7 @@ impl World<'_> {
             HostFinding::Silent => until_ms.saturating_sub(self.now),
             _ => self.net.delay(&mut self.rng),
         };
-        let input = Input::host_probed(peer, finding);
+        let input = Input::HostProbed { peer, finding };
         self.after(delay_ms, Event::ForDaemon { node, epoch, input });
     }
 

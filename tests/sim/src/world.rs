@@ -24,12 +24,16 @@ use crate::{
 };
 use cib::Element;
 use crmd_core::{
-    command::FenceOrder,
-    entry::{Member, Ports},
+    entry::Entry,
+    input::{ClientId, Input},
+    message::Message,
+};
+use protocol::{
+    fencing::FenceOrder,
     ids::{NodeName, RaftId},
-    input::ClientId,
     level::Level,
-    v2::{Entry, Input, Message, Response},
+    member::{Member, Ports},
+    request::Response,
 };
 use scheduler::{Causes, Decision, Memory};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -621,17 +625,26 @@ fn machine(index: usize, universe: &Universe, rng: &mut Rng) -> Host {
     let with_keys = (0..count).filter(|i| universe.has_chores() || universe.is_witness(*i));
     let keys = with_keys.map(|i| {
         let Member { node, raft_id, .. } = member(i);
-        Entry::token_used(String::new(), node, key(i), raft_id, universe.is_witness(i))
+        Entry::TokenUsed {
+            digest: String::new(),
+            node,
+            key: key(i),
+            raft_id,
+            witness: universe.is_witness(i),
+        }
     });
     let members = (0..count).map(|i| Entry::MemberAdded(member(i)));
-    let level = universe
+    // The level at which a cluster was created decides its defaults, which an upgrade keeps.
+    let created_at = universe
         .continues
-        .then_some(Entry::feature_level(if universe.plain_majority {
-            Level::FOUR
-        } else {
-            Level::THREE
-        }));
-    let facts = level.into_iter().chain(keys).chain(members);
+        .then_some(if universe.plain_majority { 4 } else { 3 });
+    let created = created_at.and_then(|number: u32| Level::try_from(number).ok());
+    let reaches = |level: Option<Level>| level.map(|level| Entry::FeatureLevel { level });
+    let facts = reaches(created)
+        .into_iter()
+        .chain(keys)
+        .chain(members)
+        .chain(reaches(Some(Level::SUPPORTED)));
     let mut host = Host::new(member(index), Store::with(config, facts));
     host.credentials.key = key(index);
     host.wall_ahead_s = rng.range(0, 4) as i64 - 2;

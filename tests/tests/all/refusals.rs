@@ -3,12 +3,12 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
-use crmd_core::request::{CibChange, Request, Response};
 use proto::{
     fencing::{WitnessRequest, fencing_client::FencingClient},
     local::{CallRequest, QueryRequest, local_client::LocalClient},
     peer::{Hello, peer_client::PeerClient},
 };
+use protocol::request::{CibChange, Request, Response};
 use std::{fs, thread, time::Duration};
 use tests::{CommandLab, Ended, Wait, executable};
 use transport::{

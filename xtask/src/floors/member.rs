@@ -9,7 +9,7 @@ use crate::tally::Tally;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The modules directly under crmd-core's `member/`, from the lowest layer to the highest. A module may import only from those before it.
-const MODULE_LAYERS_LOWEST_FIRST: [&str; 20] = [
+const MODULE_LAYERS_LOWEST_FIRST: [&str; 19] = [
     "identity",
     "findings",
     "outbox",
@@ -28,7 +28,6 @@ const MODULE_LAYERS_LOWEST_FIRST: [&str; 20] = [
     "isolation",
     "reports",
     "steps",
-    "compat",
     "fixture",
 ];
 

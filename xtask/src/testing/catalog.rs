@@ -18,7 +18,14 @@ use std::{
 const LISTING: Duration = Duration::from_secs(120);
 
 /// The packages whose tests only compute. They read no clock, so they pass however long they wait for a processor.
-const WITHOUT_CLOCK: [&str; 5] = ["crmd-core", "dlm-core", "scheduler", "sim", "stonithd-core"];
+const WITHOUT_CLOCK: [&str; 6] = [
+    "crmd-core",
+    "dlm-core",
+    "protocol",
+    "scheduler",
+    "sim",
+    "stonithd-core",
+];
 
 /// What the reason for ignoring a test means, by its first words. "not a test" is a child process of another test, or a tool.
 const REASONS: [(&str, Option<(Tier, Lane)>); 6] = [

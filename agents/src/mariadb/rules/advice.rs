@@ -1,7 +1,7 @@
 //! What the instances tell each other, and the words for a database that has no primary.
 
 use crate::record::Record;
-use crmd_core::copies::{Advice, Report};
+use protocol::copies::{Advice, Report};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Puts into words why a database has no primary, and why a standby does not replay.
 
 use super::{record::Record, replay::Cause};
-use crmd_core::copies::{Advice, Report};
+use protocol::copies::{Advice, Report};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, path::PathBuf};
 

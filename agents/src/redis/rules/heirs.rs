@@ -11,7 +11,7 @@ use crate::{
     record::{Nodes, Record},
     redis::info::Position,
 };
-use crmd_core::copies::Advice;
+use protocol::copies::Advice;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

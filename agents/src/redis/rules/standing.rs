@@ -6,7 +6,7 @@ use crate::{
     record::{self, Nodes},
     redis::info::{Info, Link},
 };
-use crmd_core::copies::{Report, State};
+use protocol::copies::{Report, State};
 use std::collections::BTreeMap;
 
 /// A replica that lacks writes and has confirmed nothing for longer than this does not follow.

@@ -117,6 +117,10 @@ impl Coordinator {
                 .chain([later(self.abdication_ms(local))])
                 .min();
         }
+        if !local.facts.permits().may_manage() {
+            let retries = self.proposals.deadlines().filter(|ms| *ms > now_ms);
+            return retries.chain(asks).min();
+        }
 
         let recheck = self.planner.recheck_at_s().map(|at_s| {
             let in_s = u64::try_from(at_s - local.facts.now.wall_s).unwrap_or(0);
@@ -189,5 +193,6 @@ impl Coordinator {
             && !self.somebody_comes(local)
             && !local.facts.takes_over_soon()
             && local.facts.may_coordinate()
+            && local.facts.permits().may_manage()
     }
 }

@@ -15,24 +15,24 @@ use super::{
 use crate::{
     attributes::Attribute,
     broken::{self, Breakage},
-    cause::THE_CLUSTER,
     command::Severity,
-    confirmation::Confirmation,
-    entry::Grade,
+    entry::Entry,
     history,
-    ids::NodeName,
     input::{FenceOutcome, ProposeError},
-    level::Level,
     member::fencing::{Record, backoff::LONGEST_MS, lifecycle::Report},
     membership::Reach,
     message::OrderKind,
-    protocol::compat::orders::power_on_id_for_reboot,
-    request::{Refusal, RefusalKind, refused},
-    v2::{Entry, FenceOrder, Response},
 };
-use cib::fencing::{Action, Kind, Purpose};
+use cib::fencing::{Action, Kind};
 use operations::{Comeback, Context, Demand, Fencing, Operations};
 use postponement::FencingPostponeReason;
+use protocol::{
+    cause::THE_CLUSTER,
+    confirmation::Confirmation,
+    fencing::Grade,
+    ids::NodeName,
+    request::{Refusal, RefusalKind, Response, refused},
+};
 
 /// Delay after an intent that could not be committed.
 const INTENT_AGAIN_MS: u64 = 200;
@@ -223,10 +223,9 @@ impl Lead<'_> {
             .c
             .fencing
             .note_fired(self.local.facts.ms(), &order, under_way);
-        let logs_power =
-            order.action() == Action::Reboot && self.local.facts.state.level() >= Level::FIVE;
+        let is_reboot = order.action() == Action::Reboot;
         if under_way.is_some() {
-            return self.owe_power_if(logs_power, intent);
+            return self.owe_power_if(is_reboot, intent);
         }
         if let Some(machine) = self.c.fencing.stopped_machine(intent) {
             let (device, by) = (machine.to_owned(), self.local.facts.me().clone());
@@ -251,24 +250,8 @@ impl Lead<'_> {
         let was_found_off = self.local.facts.proofs().was_found_off(&order.target);
         // An earlier order or a person may have meant the node to stay off.
         let is_off_by_others = confirmed.is_none() && known.is_some() && !was_found_off;
-        self.owe_power_if(logs_power && !is_off_by_others, intent);
+        self.owe_power_if(is_reboot && !is_off_by_others, intent);
         if let Some(outcome) = confirmed.or(known) {
-            if was_found_off && order.action() == Action::Reboot && !logs_power {
-                let power_on = FenceOrder {
-                    intent: power_on_id_for_reboot(intent),
-                    purpose: Purpose::EndOfReboot,
-                    ends_reboot: Some(intent.to_owned()),
-                    action: Action::On.to_string(),
-                    ..order
-                };
-                self.local.fire_shot(
-                    power_on,
-                    Record::Intent {
-                        deadline_ms,
-                        is_resumed: false,
-                    },
-                );
-            }
             return self.fence_done(intent, outcome);
         }
         let is_paused = self

@@ -8,20 +8,19 @@ pub(in crate::lead) mod vanished;
 
 use crate::{
     command::Severity,
+    entry::Entry,
     history,
-    ids::NodeName,
     lead::{Coordinator, Lead},
-    level::Level,
     member::{
         Facts, Local,
         findings::Finding,
         holds::{self, Kind, Promotable, tickets},
     },
     status::HeldStatus,
-    v2::Entry,
 };
 use cib::Element;
 use first_sync::FirstSync;
+use protocol::ids::NodeName;
 use std::collections::BTreeSet;
 use upkeep::{Cluster, Member, Role};
 
@@ -116,8 +115,7 @@ impl Coordinator {
         let (cib, holds) = (&facts.state.cib, &facts.holds);
         let is_exposed = !holds.promotables.is_empty()
             && (facts.quorum().is_one_of_two_away() || may_be_left_out(facts));
-        let has_replacements =
-            facts.state.lineage.has_replacements() && facts.state.level() >= Level::THREE;
+        let has_replacements = facts.state.lineage.has_replacements();
         let led_remotely = led_remotely(facts);
         if !is_needed
             && led_remotely.is_empty()

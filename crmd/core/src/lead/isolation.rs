@@ -6,13 +6,11 @@
 use super::{RETRY_MS, cycle::planner::Planner, log::proposals::Proposals};
 use crate::{
     command::Severity,
-    document::Standing,
-    ids::NodeName,
-    level::Level,
+    entry::Entry,
     member::{Facts, Outbox},
     state::Replicated,
-    v2::Entry,
 };
+use protocol::{ids::NodeName, standing::Standing};
 use std::collections::BTreeSet;
 
 /// The lost members that nothing proves down, as far as that has been logged.
@@ -54,9 +52,6 @@ impl Unproven {
     /// Proposes an [`Entry::UnprovenTakeover`] for each lost, unfenced node whose resources may now be assumed to have stopped. Once that
     /// log entry is committed, the resources can start on other nodes.
     pub(super) fn record(&mut self, facts: &Facts, proposals: &mut Proposals, out: &mut Outbox) {
-        if facts.state.level() < Level::SEVEN {
-            return;
-        }
         let lost = facts.unfenced().into_iter();
         for node in lost.filter(|node| !facts.is_taken_for_stopped(node)) {
             let member = facts.state.members.get(&node);
@@ -80,11 +75,6 @@ impl Unproven {
 
     pub(super) fn note_admission(&mut self, node: &NodeName) {
         self.proposed.remove(node);
-    }
-
-    /// The lost nodes whose resources count as stopped.
-    pub(super) fn taken_for_stopped(&self) -> &BTreeSet<NodeName> {
-        &self.taken_for_stopped
     }
 
     /// Logs when a lost node's resources have come to count as stopped. Returns whether any have.

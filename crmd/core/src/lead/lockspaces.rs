@@ -6,16 +6,18 @@ use crate::{
     broken::{self, Omission},
     command::Severity,
     document,
-    ids::NodeName,
-    lockspaces::{Change, KERNEL_PORT},
+    entry::Entry,
     member::{
         Facts, Outbox,
         lockspaces::{Blockers, Fault, refusal, reports},
         reports::blocked_locks::obstacle_to_fencing,
     },
-    v2::Entry,
 };
 use cib::Element;
+use protocol::{
+    ids::NodeName,
+    lockspaces::{Change, KERNEL_PORT},
+};
 use std::collections::BTreeMap;
 
 /// What the coordinator keeps about the lockspaces during its term.

@@ -3,7 +3,7 @@
 mod addresses;
 pub(super) mod admission;
 mod departures;
-mod feature_level;
+pub(super) mod feature_level;
 pub(super) mod full_stop;
 mod leaving;
 mod relay;

@@ -1,17 +1,17 @@
 //! What the coordinator knows to wait for a person. `member/reports/concerns.rs` publishes and alerts it.
 
-use super::{Coordinator, fencing::postponement::FencingPostponeReason, peers::tolerance};
-use crate::{
-    document::Standing,
-    ids::NodeName,
-    member::{
-        Local,
-        findings::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
-        isolation::other_side::PossiblyActiveLostNode,
-        reports::concerns::pause_ends,
-    },
-    view::Waits,
+use super::{
+    Coordinator,
+    fencing::postponement::FencingPostponeReason,
+    peers::{feature_level, tolerance},
 };
+use crate::member::{
+    Local,
+    findings::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
+    isolation::other_side::PossiblyActiveLostNode,
+    reports::concerns::pause_ends,
+};
+use protocol::{ids::NodeName, standing::Standing, view::Waits};
 use scheduler::Stuck;
 
 impl Coordinator {
@@ -19,6 +19,16 @@ impl Coordinator {
     pub(crate) fn concerns(&self, local: &Local) -> Vec<Finding> {
         if !local.facts.may_coordinate() {
             return Vec::new();
+        }
+        if let Some(level) = feature_level::too_low(&local.facts) {
+            let (what, next) = (level.what(), level.remedy());
+            return vec![finding(
+                "feature-level",
+                local.facts.me(),
+                SLOW_MS,
+                what,
+                next,
+            )];
         }
         let mut found = Vec::from_iter(tolerance::held_back(local));
         for node in local.facts.state.members.keys() {

@@ -9,7 +9,7 @@ mod views;
 use super::{
     Identity,
     cycle::{carriers::Carriers, executor::Executor, remotes, showing::Appearance},
-    fencing::{devices::Devices, evidence::Evidence, own_access::OwnAccess, pauses::PauseEnds},
+    fencing::{evidence::Evidence, own_access::OwnAccess, pauses::PauseEnds},
     holds::Holds,
     isolation::terms::WithoutFencing,
     log::{evaluate, state::Replicated},
@@ -26,19 +26,23 @@ use super::{
 };
 use crate::{
     broken::{self, Breakage},
-    document::{self, Shown, Standing},
-    entry::Member,
-    ids::{NodeName, Now, RaftId, Term},
+    document::{self, Shown},
     invariant::{Checked, ensure},
     journal::JournalRecord,
-    level::Level,
+    member::fencing::delays::Delays,
     membership::Reach,
     message::PeerIdentity,
-    settings::Settings,
     status::{HeldStatus, Others, Own, Statuses},
 };
 use cib::Element;
 use permits::Permits;
+use protocol::{
+    devices::Devices,
+    ids::{NodeName, Now, RaftId, Term},
+    member::Member,
+    settings::Settings,
+    standing::Standing,
+};
 use scheduler::Options;
 use std::{
     borrow::Cow,
@@ -49,8 +53,6 @@ use std::{
 #[derive(Clone, Debug)]
 pub(crate) struct Facts {
     pub(crate) identity: Identity,
-    /// The highest feature level that this node announces.
-    pub(crate) supports: Level,
     pub(crate) settings: Settings,
     pub(crate) now: Now,
     pub(crate) clocks: Clocks,
@@ -69,6 +71,8 @@ pub(crate) struct Facts {
     pub(crate) leads: Option<Term>,
     /// The fence devices, as of the last configuration change.
     pub(crate) devices: Devices,
+    /// The delays that the configuration gives them.
+    pub(crate) delays: Delays,
     /// The ids of the primitives, likewise.
     pub(crate) primitives: BTreeSet<String>,
     /// The holds, likewise.
@@ -126,6 +130,7 @@ impl Facts {
             executor: Executor::new(me.clone(), life, incarnation),
             carriers: Carriers::default(),
             devices: Devices::default(),
+            delays: Delays::default(),
             primitives: BTreeSet::new(),
             holds: Holds::default(),
             connected: BTreeMap::new(),
@@ -141,7 +146,6 @@ impl Facts {
             options: Options::of(&Element::new("cib"), now.wall_s),
             clocks: Clocks::new(now),
             identity,
-            supports: Level::SUPPORTED,
             settings,
             now,
             woke_ms: now.mono_ms,

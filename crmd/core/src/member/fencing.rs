@@ -8,7 +8,6 @@ pub(crate) mod access;
 pub(crate) mod backoff;
 pub(crate) mod boots;
 pub(crate) mod delays;
-pub(super) mod devices;
 pub(crate) mod evidence;
 pub(super) mod fence_loop;
 pub(super) mod fence_times;
@@ -27,21 +26,22 @@ pub(crate) mod watchdog;
 pub(crate) mod wiring;
 
 use crate::{
-    command::Severity,
-    confirmation::Confirmation,
-    entry::Grade,
-    ids::NodeName,
+    command::{Command, Severity},
     input::FenceOutcome,
     member::{Outbox, peers::roster::Roster},
     status::{Others, Own, Statuses},
-    v2::{Command, FenceOrder},
 };
 use backoff::Backoff;
-use devices::Devices;
 use evidence::{Attempt, Evidence};
 use lifecycle::{Phase, Report};
 use open_orders::OpenOrders;
 use own_orders::{AGAIN_MS, OwnOrders};
+use protocol::devices::{self, Devices};
+use protocol::{
+    confirmation::Confirmation,
+    fencing::{FenceOrder, Grade},
+    ids::NodeName,
+};
 use sbd::{Sbd, SbdDaemons};
 use wiring::{Blamed, Wiring};
 
@@ -123,7 +123,11 @@ impl Engine<'_> {
         };
         let without = self.wiring.devices_to_avoid(&seen, &sbd, &order);
         let without = without.map_err(|reason| FenceOutcome::Failed { reason })?;
-        self.out.push(Command::fence(order, without, is_resumed));
+        self.out.push(Command::Fence {
+            order,
+            without,
+            is_resumed,
+        });
         Ok(())
     }
 
@@ -131,7 +135,11 @@ impl Engine<'_> {
     pub(crate) fn switch_on(&mut self, order: FenceOrder, level: &str) {
         let is_other = |id: &&str| !devices::ids_in(level).any(|used| used == *id);
         let without = Vec::from_iter(self.devices.ids().filter(is_other).map(str::to_owned));
-        self.out.push(Command::fence(order, without, false));
+        self.out.push(Command::Fence {
+            order,
+            without,
+            is_resumed: false,
+        });
     }
 
     /// Waits longer for an outcome, because the fencing daemon has not given up yet.

@@ -1,7 +1,7 @@
 //! Defines [`Finding`]: a problem that the daemon has detected, together with advice for the administrator. If the problem persists,
 //! `reports/concerns.rs` shows it in the cluster status and sends an alert.
 
-use crate::{ids::NodeName, view::Concern};
+use protocol::{ids::NodeName, view::Concern};
 
 /// A state that nothing but a person ends counts after this time: it may have been seen between two steps.
 pub(crate) const CERTAIN_MS: u64 = 1_000;

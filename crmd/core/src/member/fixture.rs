@@ -3,7 +3,6 @@
 use super::{
     Identity,
     fencing::{
-        devices::Devices,
         evidence::{Evidence, Proofs},
         policy::Policy,
     },
@@ -11,16 +10,20 @@ use super::{
     quorum::Quorum,
 };
 use crate::{
-    entry::{Grade, Member, Ports},
-    ids::{Life, NodeName, Stamp},
+    entry::Entry,
     membership::Membership,
-    message::Proof,
+    message::{Beat, Proof},
     pauses::{ActivePauses, PauseEnds},
-    settings::Settings,
     state::Replicated,
-    v2::{Beat, Entry},
 };
 use cib::fencing::Action;
+use protocol::{
+    devices::Devices,
+    fencing::Grade,
+    ids::{Life, NodeName, Stamp},
+    member::{Member, Ports},
+    settings::Settings,
+};
 use std::collections::BTreeSet;
 
 pub(super) const POLICY: Policy = Policy {

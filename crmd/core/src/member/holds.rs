@@ -6,16 +6,15 @@
 pub(crate) mod carried;
 pub(crate) mod tickets;
 
-use crate::{
-    generation::{AWAITING, OUTDATING, STALE_DATA},
-    ids::NodeName,
-    member::findings::{Finding, LASTING_MS, finding},
-};
 use cib::{
     Element,
     agents::{Agent, Capability},
     options::clone,
     schema::SchemaVersion,
+};
+use protocol::{
+    holds::{AWAITING, OUTDATING},
+    ids::NodeName,
 };
 use std::collections::BTreeSet;
 
@@ -194,17 +193,6 @@ impl Holds {
         waiting.find(|hold| new.find_id(&hold.resource).is_none())
     }
 
-    /// Says that a hold does not end, if the coordinator is too old for that.
-    pub(crate) fn stuck_under(&self, cib: &Element, coordinator: &NodeName) -> Option<Finding> {
-        let is_new = |hold: &Hold| hold.kind != Kind::Allows && !hold.nodes.is_empty();
-        let is_held = self.all.iter().any(is_new) || tickets::all(cib).any(tickets::is_held);
-        (is_held && is_led_by_earlier_release(cib)).then(|| {
-            let what = format!("A promotion or a ticket is held, and the coordinator {coordinator} runs a version that cannot end such a hold");
-            let next = format!("upgrade {coordinator}, and do not delete the hold: it then ends by itself");
-            finding(STALE_DATA, coordinator, LASTING_MS, what, next).hidden()
-        })
-    }
-
     /// The nodes that they name.
     pub(crate) fn named(&self, resource: &str, kind: Kind) -> BTreeSet<NodeName> {
         self.on(resource, kind)
@@ -325,15 +313,6 @@ pub(crate) fn resolved<'a>(cib: &'a Element, e: &'a Element) -> &'a Element {
     e.attr("id-ref").and_then(|id| cib.find_id(id)).unwrap_or(e)
 }
 
-/// Whether the last coordinator was of release 0.2.0, which neither writes nor ends the holds of later ones.
-pub(crate) fn is_led_by_earlier_release(cib: &Element) -> bool {
-    let mut options = section(cib, "crm_config").flat_map(Element::children);
-    let version = options.find(|pair| pair.attr("name") == Some("dc-version"));
-    version
-        .and_then(|pair| pair.attr("value"))
-        .is_some_and(|text| text.contains("-systole-0.2."))
-}
-
 /// Errs on the side of a hold: any set that may apply counts, whatever its rule.
 fn is_promotable(cib: &Element, resource: &Element) -> bool {
     let says_so = |pair: &Element| {
@@ -405,17 +384,12 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_waiting_hold_goes_neither_with_its_resource_nor_under_an_old_coordinator() {
-        let mut cib = configuration(
-            r#"<nvpair id="v" name="dc-version" value="3.0.2-systole-0.2.0"/>"#,
-            "",
-        );
+    fn a_waiting_hold_goes_with_its_resource_but_not_with_the_whole_configuration() {
+        let mut cib = configuration("", "");
         let (holds, node) = (Holds::of(&cib), NodeName::from("c"));
-        assert!(holds.stuck_under(&cib, &node).is_none());
         let hold = holds.widened(&holds.promotables[0], Kind::Awaits, 3, [&node].into_iter());
         write(&mut cib, &hold.unwrap());
         let holds = Holds::of(&cib);
-        assert!(holds.stuck_under(&cib, &node).is_some());
         assert!(holds.dropped_by(&configuration("", "")).is_none());
         assert!(holds.dropped_by(&Element::new("cib")).is_some());
     }

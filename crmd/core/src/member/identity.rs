@@ -1,8 +1,8 @@
 //! The identity of the local node: its name, its current boot, and the current run of its daemon.
 
-use crate::{
-    entry::Member,
+use protocol::{
     ids::{Incarnation, Life, NodeName},
+    member::Member,
 };
 
 /// The identity of this node when its daemon starts.

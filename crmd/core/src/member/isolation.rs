@@ -7,4 +7,3 @@ mod possible_starts;
 pub(crate) mod recovery_without_fencing;
 pub(super) mod terms;
 pub(crate) mod untold;
-pub mod what_if;

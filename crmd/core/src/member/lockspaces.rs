@@ -8,11 +8,12 @@ use super::{Facts, Outbox, log::state::node_id};
 use crate::{
     attributes::Attribute,
     broken::{self, Omission},
-    ids::NodeName,
     input::ClientId,
-    level::Level,
+};
+use protocol::{
+    ids::NodeName,
     lockspaces::{Report, View},
-    v2::Response,
+    request::Response,
 };
 use std::collections::BTreeMap;
 
@@ -106,12 +107,6 @@ pub(crate) fn refusal(facts: &Facts, node: &NodeName) -> Option<String> {
         return Some(format!(
             "{node} is a remote node or a witness, and only full nodes can use the lock manager"
         ));
-    }
-    if state.level() < Level::SEVEN {
-        return Some(
-            "the lock manager needs version 0.7.0 or later on every node: finish the upgrade"
-                .to_owned(),
-        );
     }
     if broken::omits(Omission::LocksWithoutFencing) {
         return None;

@@ -1,13 +1,14 @@
 //! The commands that the parts of a node give to the shell.
 
 use crate::{
-    command::{ProposalId, RunId, Severity},
-    ids::NodeName,
+    command::{Command, ProposalId, RunId, Severity},
+    entry::Entry,
     input::ClientId,
     invariant::{Checked, ensure},
-    v2::{Command, Entry, Message, Response},
+    message::Message,
 };
 use cib::Element;
+use protocol::{ids::NodeName, request::Response};
 use std::{
     collections::VecDeque,
     ops::{Deref, DerefMut},

@@ -5,15 +5,17 @@
 use crate::{
     broken::{self, Breakage},
     command::Severity,
+    entry::Entry,
     evaluate,
-    ids::{NodeName, RequestId, Term},
     member::{Outbox, peers::roster::Roster},
-    record::{Record, RecordKind},
-    request::CibChange,
     state::Replicated,
-    v2::{Entry, Request},
 };
 use cib::{Element, Version};
+use protocol::{
+    ids::{NodeName, RequestId, Term},
+    record::{Record, RecordKind},
+    request::{CibChange, Request},
+};
 use std::collections::BTreeMap;
 
 /// Time between two attempts to leave quarantine.

@@ -10,17 +10,18 @@
 //! asked to go on too.
 
 use crate::{
-    electorate::Majority,
-    ids::{Life, NodeName, RaftId},
-    level::Level,
+    entry::Entry,
     member::{
         holds::{Holds, section, tickets},
         peers::{raft_view::Raft, roster::Roster},
     },
     state::{MemberState, Replicated},
-    v2::Entry,
 };
 use cib::{Element, options::cluster::LAST_MAN_STANDING};
+use protocol::{
+    electorate::Majority,
+    ids::{Life, NodeName, RaftId},
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The value of a cluster option. Sets with a rule are skipped, because all members must read the same whatever their clocks show.
@@ -48,17 +49,12 @@ impl Replicated {
     /// Why no remote node can be added. A copy on a remote node that stays with the last member would not be weighed against that
     /// member's, so the quorum must not shrink (safety.md, 44).
     pub(crate) fn obstacle_to_remotes(&self) -> Option<&'static str> {
-        if self.level() < Level::FOUR {
-            return Some(
-                "remote and guest nodes wait for the feature level: upgrade and start all members first (systole cluster status)",
-            );
-        }
         (!self.plain_majority).then_some("remote and guest nodes need a plain majority: crm_attribute -n last-man-standing -v false")
     }
 
-    /// Follows the option after an entry has been applied. A cluster that is created at level 4 begins with a plain majority.
+    /// Follows the option after an entry has been applied. A new cluster begins with a plain majority.
     pub(crate) fn trace_quorum(&mut self, entry: &Entry) {
-        if self.level() < Level::FOUR {
+        if !self.rules().has_plain_majority {
             return;
         }
         self.plain_majority |=
@@ -217,8 +213,7 @@ impl<'a> Quorum<'a> {
             nodes.clone().count() == 2 && nodes.any(|(_, m)| !m.is_active())
         };
         // Remote nodes need not have copies, so a pair stays a pair beside them.
-        self.log.level() >= Level::THREE
-            && (is_one_away(self.roster.members) || is_one_away(self.roster.nodes))
+        is_one_away(self.roster.members) || is_one_away(self.roster.nodes)
     }
 
     /// Why this configuration is refused, if it sets `last-man-standing` to the other value and the cluster cannot switch now.
@@ -235,8 +230,6 @@ impl<'a> Quorum<'a> {
             format!(
                 "{node} is not online, and would not know: start it, or remove it if it is gone for good"
             )
-        } else if self.log.level() < Level::FOUR {
-            "a member runs an earlier version: upgrade all members first".to_owned()
         } else if !wanted
             && (self.log.remotes().next().is_some() || !cib::remote::connected(new).is_empty())
         {
@@ -262,10 +255,10 @@ impl<'a> Quorum<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        entry::{Member, Ports},
+    use crate::member::holds::tests::configuration;
+    use protocol::{
         ids::Life,
-        member::holds::tests::configuration,
+        member::{Member, Ports},
     };
 
     /// Applies these entries, and restarts from a snapshot.
@@ -300,7 +293,9 @@ mod tests {
 
     #[test]
     fn only_the_option_switches_and_only_while_every_member_is_active() {
-        let raised = || Entry::FeatureLevel { level: Level::FOUR };
+        let raised = || Entry::FeatureLevel {
+            level: 4.try_into().unwrap(),
+        };
         assert!(after(Replicated::default(), &[raised(), added("a", 1)]).plain_majority);
         let upgraded = [added("a", 1), added("b", 2), admitted("a"), raised()];
         let upgraded = after(Replicated::default(), &upgraded);

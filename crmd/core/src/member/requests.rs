@@ -3,13 +3,15 @@
 pub(crate) mod dampening;
 
 use crate::{
-    cause,
-    ids::{NodeName, RequestId, Term},
     input::ClientId,
     invariant::{Checked, ensure},
     member::{Identity, peers::roster::Roster},
     state::Replicated,
-    v2::Request,
+};
+use protocol::{
+    cause,
+    ids::{NodeName, RequestId, Term},
+    request::Request,
     view::Alone,
 };
 use std::collections::BTreeMap;

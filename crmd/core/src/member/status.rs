@@ -10,14 +10,16 @@ pub(crate) mod history;
 
 use crate::{
     attributes::{Attribute, Published},
-    command::AgentAction,
-    ids::{Incarnation, Life, NodeName, RaftId, Stamp},
+    command::Command,
     journal::JournalRecord,
-    message::{NodeStatus, PeerIdentity},
-    v2::{Command, Message},
+    message::{Message, NodeStatus, PeerIdentity},
 };
 use cib::Element;
 use histories::Histories;
+use protocol::{
+    action::AgentAction,
+    ids::{Incarnation, Life, NodeName, RaftId, Stamp},
+};
 use std::collections::BTreeMap;
 
 /// The status of one node, as this node holds it.

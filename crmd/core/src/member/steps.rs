@@ -9,10 +9,10 @@ mod sides;
 mod view_change;
 
 use crate::{
-    attributes::{Attribute, WithoutQuorum},
-    command::{AgentAction, RunId, Severity},
+    attributes::Attribute,
+    command::{Command, RunId, Severity},
+    entry::Entry,
     host::HostEvent,
-    ids::{Life, NodeName},
     member::{
         Local, Restraint,
         findings::Finding,
@@ -20,8 +20,13 @@ use crate::{
         view_change::split_brain::{self, OwnClaim, Rival},
     },
     membership::Membership,
+    message::Beat,
     status::Others,
-    v2::{Beat, Command, Entry},
+};
+use protocol::{
+    action::AgentAction,
+    electorate::WithoutQuorum,
+    ids::{Life, NodeName},
 };
 use scheduler::Decision;
 
@@ -44,7 +49,6 @@ impl Local {
                 let now_ms = self.facts.ms();
                 self.facts.executor.addresses_removed(now_ms, &addresses);
             }
-            HostEvent::LogIsWritable(is) => self.facts.is_log_writable = is,
         }
     }
 
@@ -393,13 +397,6 @@ impl Local {
                 .regroup
                 .reconciler
                 .concerns(self.facts.me()),
-        );
-        let coordinator = self
-            .facts
-            .coordinator()
-            .filter(|node| *node != self.facts.me());
-        found.extend(
-            coordinator.and_then(|node| self.facts.holds.stuck_under(&self.facts.state.cib, node)),
         );
         found.extend(concerns::pending_in_half(&self.facts, alone));
         found.extend(super::reports::blocked_locks::concerns(&self.facts));

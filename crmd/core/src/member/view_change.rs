@@ -23,9 +23,7 @@ pub(crate) mod split_brain;
 pub(crate) mod takeover;
 
 use crate::{
-    cause::THE_CLUSTER,
     generation::Group,
-    ids::NodeName,
     member::{
         fencing::{evidence::Proofs, own_orders::Why},
         quorum::Quorum,
@@ -33,6 +31,7 @@ use crate::{
     message::Proof,
 };
 use cib::fencing::Action;
+use protocol::{cause::THE_CLUSTER, ids::NodeName};
 use takeover::Half;
 
 /// Why these members may go on by themselves. A person can also order it, see [`by_order`].

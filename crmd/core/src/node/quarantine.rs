@@ -2,12 +2,10 @@
 
 use super::Node;
 use crate::{
-    command::Severity,
-    ids::NodeName,
-    member::peers::hand_over::HandOver,
+    command::Severity, entry::Entry, member::peers::hand_over::HandOver, message::Message,
     state::Replicated,
-    v2::{Entry, Message},
 };
+use protocol::ids::NodeName;
 
 /// Number of blank entries to append for each state request.
 const LENGTHENED_BY: usize = 16;

@@ -2,9 +2,10 @@
 
 use super::Node;
 use crate::{
-    attributes::Attribute, command::Severity, entry::Member, evaluate, ids::NodeName,
-    member::view_change::split_brain::claims_lead, v2::Message,
+    attributes::Attribute, command::Severity, evaluate,
+    member::view_change::split_brain::claims_lead, message::Message,
 };
+use protocol::{ids::NodeName, member::Member};
 use std::collections::BTreeSet;
 
 impl Node {

@@ -6,13 +6,15 @@ use crate::{
     attributes::Attribute,
     broken::{self, Breakage},
     command::Severity,
-    ids::Now,
     input::ClientId,
     lead::Origin,
-    level::Level,
     member::{Local, fencing::own_orders::FenceRequest, lockspaces, peers::remote_rights},
-    request::{RefusalKind, refused},
-    v2::{Message, Request, Response},
+    message::Message,
+};
+use protocol::{
+    ids::Now,
+    reports,
+    request::{RefusalKind, Request, Response, refused},
 };
 
 impl Node {
@@ -46,8 +48,7 @@ impl Node {
         }
         if let Some(response) = self.local.read(&request) {
             let facts = &self.local.facts;
-            // An earlier coordinator does not answer these for others.
-            if !self.is_remote() || facts.is_briefed && facts.state.level() < Level::FIVE {
+            if !self.is_remote() {
                 return self.local.out.reply(client, response);
             } else if facts.has_lease() {
                 return self.open_request(Some(client), request);
@@ -123,19 +124,21 @@ impl Node {
             Request::ResumeFencing { node, origin } if self.local.ends_pauses_alone() => {
                 self.local.end_pauses(client, node.as_ref(), &origin);
             }
-            Request::CancelFencing { .. } if self.local.facts.state.level() < Level::TWO => {
-                let text = "a queued request can be cancelled only once every node is upgraded; it lapses when its node reboots";
-                let response = refused(RefusalKind::Other, text);
-                self.local.out.reply(client, response);
-            }
             Request::ReportLeftOff { by, node, failure } if by == *self.name() => {
                 self.local.report_left_off(&node, failure);
                 self.local.out.reply(client, Response::Done);
             }
-            // The report that a fenced node stays powered off was made on behalf of another node (`by`). The coordinator can forward it to
-            // that node only as a request to set an attribute, which is the format of feature level 5.
-            report @ Request::ReportLeftOff { .. } => {
-                self.client(client, report.written_for(Level::FIVE));
+            // The coordinator can pass a report on to the node that has made it only as an attribute.
+            Request::ReportLeftOff { by, node, failure } => {
+                let (name, value) = reports::left_powered_off_attribute(&node, failure);
+                self.client(
+                    client,
+                    Request::Attribute {
+                        node: by,
+                        name,
+                        value,
+                    },
+                );
             }
             Request::Leave => self.wants_to_leave(client),
             Request::Stay => {
@@ -181,7 +184,7 @@ impl Node {
 
     pub(crate) fn dampened_tick(&mut self) {
         for request in self.local.dampened.take_due(self.local.facts.ms()) {
-            match request.meant() {
+            match request {
                 Request::Attribute { node, name, value }
                     if node == *self.name() && self.local.alone_state().is_some() =>
                 {

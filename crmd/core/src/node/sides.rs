@@ -1,10 +1,8 @@
 //! What the shell exchanges with the other side of a person's takeover, and stores about it (safety.md, 21).
 
 use super::Node;
-use crate::{
-    sides::{Memory, Standing},
-    v2::Command,
-};
+use crate::command::Command;
+use protocol::sides::{Memory, Standing};
 
 impl Node {
     /// Takes the memory in the last [`Command::Sides`], in this boot or an earlier one. Call it before any input.

@@ -5,14 +5,19 @@
 use cib::Element;
 use crmd_core::{
     Identity, Node,
-    command::{AgentAction, Command},
-    entry::{Entry, Grade, Member, Ports},
-    ids::{Life, NodeName, Now, Stamp},
+    command::Command,
+    entry::Entry,
     input::{AgentOutcome, ExecStatus, Input},
     journal::JournalRecord,
     message::{Beat, Message, NodeStatus, Order, OrderKind},
-    settings::Settings,
     state::Replicated,
+};
+use protocol::{
+    action::AgentAction,
+    fencing::Grade,
+    ids::{Life, NodeName, Now, Stamp},
+    member::{Member, Ports},
+    settings::Settings,
 };
 
 /// When the daemon started, in seconds since the epoch.
@@ -56,7 +61,7 @@ impl Daemon {
             wall_s: BEGAN_S,
         };
         let mut daemon = Self {
-            node: Node::new(identity, Settings::default(), now),
+            node: Node::create(identity, Settings::default(), now),
             ms: 1_000,
             index: 1,
             commands: Vec::new(),
@@ -82,8 +87,8 @@ impl Daemon {
             mono_ms: self.ms,
             wall_s,
         };
-        self.node.handle(now, input);
-        while let Some(command) = self.node.poll_command() {
+        self.node.take(now, input);
+        while let Some(command) = self.node.next_command() {
             self.commands.push(command);
         }
     }
@@ -203,6 +208,8 @@ fn fenced(daemon: &mut Daemon, intent: &str, at_s: i64) {
         device: "pdu".to_owned(),
         by: Some("a".into()),
         at_s,
+        proven: None,
+        is_takeover: false,
     });
 }
 

@@ -5,11 +5,10 @@
 use crate::stage;
 
 use crmd_core::{
-    entry::{Entry, Grade},
+    entry::Entry,
     input::{HostFinding, Input},
-    level::Level,
-    settings::Settings,
 };
+use protocol::{fencing::Grade, settings::Settings};
 use stage::{Stage, device, life, option, options};
 
 /// Nodes a and b have booted; c, which was a member before the outage, is not heard yet. The log ends with `before`.
@@ -48,6 +47,8 @@ fn fencing_of_c(result: Result<Grade, String>) -> Entry {
         device: "power".to_owned(),
         by: None,
         at_s: 0,
+        proven: None,
+        is_takeover: false,
     }
 }
 
@@ -112,16 +113,16 @@ fn a_node_that_stays_away_is_fenced_after_the_grace() {
 fn the_default_of_dc_deadtime_counts_in_a_new_cluster_and_where_it_is_written_out() {
     let usual_ms = Settings::default().startup_grace_ms;
     for (level, startup_grace_ms, is_written, waits_ms) in [
-        (Level::FIVE, usual_ms, false, 20_000),
-        (Level::FIVE, 8_000, false, 8_000),
-        (Level::FOUR, usual_ms, false, usual_ms),
-        (Level::FOUR, usual_ms, true, 20_000),
+        (5, usual_ms, false, 20_000),
+        (5, 8_000, false, 8_000),
+        (4, usual_ms, false, usual_ms),
+        (4, usual_ms, true, 20_000),
     ] {
         let settings = Settings {
             startup_grace_ms,
             ..Settings::default()
         };
-        let stage = Stage::founded(life(2, "a2"), settings, Some(level));
+        let stage = Stage::founded(life(2, "a2"), settings, level);
         let mut stage = booted_without_c(stage, Vec::new());
         coordinate(&mut stage, 2);
         if is_written {

@@ -1,11 +1,10 @@
 //! What becomes of a person's word that a node is down, if it is given while there is no quorum.
 
 use crate::stage::*;
-use crmd_core::{
-    entry::{Entry, Grade},
+use crmd_core::{entry::Entry, input::Input, message::Message};
+use protocol::{
+    fencing::Grade,
     ids::RequestId,
-    input::Input,
-    message::Message,
     request::{Request, Response},
 };
 
@@ -71,6 +70,8 @@ fn a_voter_that_has_booted_asks_for_its_own_confirmation() {
         device: "root".to_owned(),
         by: None,
         at_s: 0,
+        proven: None,
+        is_takeover: false,
     });
     let (voters, learners) = (vec![[1].into()], [3].into());
     stage.tell(Input::RaftMembers { voters, learners });

@@ -4,10 +4,14 @@
 use crmd_core::{
     Identity, Node,
     command::{Command, ProposalId},
-    entry::{Entry, Member, Ports},
-    ids::{Life, NodeName, Now, Stamp},
+    entry::Entry,
     input::{Input, ProposeError},
     message::{Beat, Message},
+};
+use protocol::{
+    ids::{Life, NodeName, Now, Stamp},
+    level::Level,
+    member::{Member, Ports},
     request::{CibChange, Request, Response},
     settings::Settings,
 };
@@ -56,8 +60,8 @@ fn beat(from: &str, sent_ms: u64) -> Input {
 }
 
 fn give(node: &mut Node, now: Now, input: Input) {
-    node.handle(now, input);
-    while node.poll_command().is_some() {}
+    node.take(now, input);
+    while node.next_command().is_some() {}
 }
 
 /// How often the node asks to be woken between two points in time.
@@ -85,7 +89,7 @@ fn coordinator() -> Node {
         version: "test".to_owned(),
         member: member("a", 1),
     };
-    let mut node = Node::new(identity, Settings::default(), at(1_000));
+    let mut node = Node::create(identity, Settings::default(), at(1_000));
     // It will want the third node to vote too, but never hear that this was done.
     let voters = vec![[1, 2].into()];
     let learners = [3].into();
@@ -98,11 +102,15 @@ fn coordinator() -> Node {
         let entry = Entry::MemberAdded(member(name, index));
         give(&mut node, at(1_000), Input::Applied { index, entry });
     }
+    let entry = Entry::FeatureLevel {
+        level: Level::SUPPORTED,
+    };
+    give(&mut node, at(1_000), Input::Applied { index: 4, entry });
     let (term, leader) = (2, Some("a".into()));
     give(&mut node, at(1_000), Input::Leader { term, leader });
     give(&mut node, at(1_000), Input::LeaderReady { term });
     for name in ["b", "c"] {
-        node.handle(at(1_000), beat(name, 1_000));
+        node.take(at(1_000), beat(name, 1_000));
     }
     commit_all(&mut node, at(1_000));
     node
@@ -122,14 +130,14 @@ fn a_coordinator_that_lost_its_quorum_sleeps_between_its_beats() {
 
 /// Commits everything the node proposes until it proposes nothing more.
 fn commit_all(node: &mut Node, now: Now) {
-    node.handle(now, Input::Tick);
-    let mut index = 3;
-    while let Some(command) = node.poll_command() {
+    node.take(now, Input::Tick);
+    let mut index = 4;
+    while let Some(command) = node.next_command() {
         if let Command::Propose { proposal, entry } = command {
             index += 1;
-            node.handle(now, Input::Applied { index, entry });
+            node.take(now, Input::Applied { index, entry });
             let result = Ok(index);
-            node.handle(now, Input::Proposed { proposal, result });
+            node.take(now, Input::Proposed { proposal, result });
         }
     }
 }
@@ -146,9 +154,9 @@ fn what_changes_nothing_is_answered_only_when_it_still_leads() {
         origin: "root/test".to_owned(),
     };
     let (client, request) = (7, Request::Cib(change));
-    node.handle(at(1_100), Input::Client { client, request });
+    node.take(at(1_100), Input::Client { client, request });
     let mut confirmation = None;
-    while let Some(command) = node.poll_command() {
+    while let Some(command) = node.next_command() {
         match command {
             Command::Propose {
                 proposal,
@@ -160,8 +168,8 @@ fn what_changes_nothing_is_answered_only_when_it_still_leads() {
     }
     let proposal = confirmation.expect("it proposes a blank entry first");
     let result = Ok(9);
-    node.handle(at(1_150), Input::Proposed { proposal, result });
-    let mut commands = std::iter::from_fn(|| node.poll_command());
+    node.take(at(1_150), Input::Proposed { proposal, result });
+    let mut commands = std::iter::from_fn(|| node.next_command());
     assert!(commands.any(|c| matches!(c, Command::Reply { client: 7, .. })));
 }
 
@@ -181,7 +189,7 @@ type Proposed = (ProposalId, Entry);
 /// The node's proposals and its replies to clients.
 fn done(node: &mut Node) -> (Vec<Proposed>, Vec<(u64, Response)>) {
     let (mut proposed, mut answered) = (Vec::new(), Vec::new());
-    while let Some(command) = node.poll_command() {
+    while let Some(command) = node.next_command() {
         match command {
             Command::Propose { proposal, entry } => proposed.push((proposal, entry)),
             Command::Reply { client, response } => answered.push((client, response)),
@@ -193,9 +201,9 @@ fn done(node: &mut Node) -> (Vec<Proposed>, Vec<(u64, Response)>) {
 
 fn commit(node: &mut Node, index: u64, (proposal, entry): &Proposed) {
     let (now, proposal, entry) = (at(1_200), *proposal, entry.clone());
-    node.handle(now, Input::Applied { index, entry });
+    node.take(now, Input::Applied { index, entry });
     let result = Ok(index);
-    node.handle(now, Input::Proposed { proposal, result });
+    node.take(now, Input::Proposed { proposal, result });
 }
 
 #[test]
@@ -203,7 +211,7 @@ fn changes_that_wait_are_committed_together_and_refusals_after_them() {
     let mut node = coordinator();
     for (client, id) in [(1, "first"), (2, "second"), (3, "third"), (4, "second")] {
         let request = create(id);
-        node.handle(at(1_100), Input::Client { client, request });
+        node.take(at(1_100), Input::Client { client, request });
     }
     let (proposed, answered) = done(&mut node);
     assert_eq!(answered, [], "nothing is committed yet");
@@ -235,12 +243,12 @@ fn those_whose_changes_are_not_committed_ask_the_next_coordinator() {
     let mut node = coordinator();
     for (client, id) in [(1, "first"), (2, "second")] {
         let request = create(id);
-        node.handle(at(1_100), Input::Client { client, request });
+        node.take(at(1_100), Input::Client { client, request });
     }
     let (proposed, _) = done(&mut node);
     let proposal = proposed[0].0;
     let result = Err(ProposeError::NotLeader(Some("b".into())));
-    node.handle(at(1_150), Input::Proposed { proposal, result });
+    node.take(at(1_150), Input::Proposed { proposal, result });
     assert_eq!(done(&mut node).1, [], "they are forwarded there");
 }
 
@@ -266,7 +274,7 @@ fn a_wish_to_leave_ends_with_the_last_who_had_it() {
 fn who_is_told_to_stay_refuses_those_who_wait_for_its_leaving() {
     let mut node = coordinator();
     for (client, request) in [(1, Request::Leave), (2, Request::Stay)] {
-        node.handle(at(1_100), Input::Client { client, request });
+        node.take(at(1_100), Input::Client { client, request });
     }
     let (_, answered) = done(&mut node);
     assert!(
@@ -282,8 +290,8 @@ fn who_is_told_to_stay_refuses_those_who_wait_for_its_leaving() {
 #[test]
 fn a_planned_restart_is_announced_and_costs_nobody_anything_in_its_time() {
     let mut node = coordinator();
-    node.handle(at(1_100), Input::Restarting);
-    let sent = std::iter::from_fn(|| node.poll_command()).filter_map(|c| match c {
+    node.take(at(1_100), Input::Restarting);
+    let sent = std::iter::from_fn(|| node.next_command()).filter_map(|c| match c {
         Command::Send { to, message } => Some((to, message)),
         _ => None,
     });

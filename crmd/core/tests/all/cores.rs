@@ -5,11 +5,15 @@
 use crate::stage::{change, ended, life, member};
 use crmd_core::{
     Identity, Node,
-    command::{AgentAction, Command, ExecId, NO_RESULT},
-    entry::{Entry, Grade},
-    ids::Now,
+    command::{Command, ExecId, NO_RESULT},
+    entry::Entry,
     input::{AgentOutcome, FenceOutcome, Input},
     journal::JournalRecord,
+};
+use protocol::{
+    action::AgentAction,
+    fencing::Grade,
+    ids::Now,
     request::{Request, Response},
     settings::Settings,
 };
@@ -79,7 +83,7 @@ fn core(name: &str, life_number: u64, now_ms: u64) -> Node {
         version: "test".to_owned(),
         member: member(name, raft_id),
     };
-    Node::new(identity, Settings::default(), at(now_ms))
+    Node::create(identity, Settings::default(), at(now_ms))
 }
 
 fn voters() -> Input {
@@ -231,9 +235,9 @@ impl Cores {
                 let Some(core) = self.nodes.get_mut(name) else {
                     continue;
                 };
-                core.handle(at(self.now_ms), input);
+                core.take(at(self.now_ms), input);
                 assert_eq!(core.check_invariants(), Ok(()));
-                let commands: Vec<Command> = std::iter::from_fn(|| core.poll_command()).collect();
+                let commands: Vec<Command> = std::iter::from_fn(|| core.next_command()).collect();
                 commands.into_iter().for_each(|c| self.carry_out(name, c));
             }
         }
@@ -250,10 +254,15 @@ impl Cores {
             Command::Schedule { run, cib, now_s } => {
                 let memory = &mut scheduler::Memory::default();
                 let (decision, causes) = scheduler::schedule_with_causes(&cib, now_s, memory);
-                self.nodes.get_mut(node).unwrap().note_causes(run, causes);
-                let decision = Box::new(decision);
-                self.inputs
-                    .push_back((node, Input::Scheduled { run, decision }));
+                let (decision, causes) = (Box::new(decision), Some(Box::new(causes)));
+                self.inputs.push_back((
+                    node,
+                    Input::Scheduled {
+                        run,
+                        decision,
+                        causes,
+                    },
+                ));
             }
             Command::Send { to, message } => {
                 let (from, to) = (node.into(), named(&to));
@@ -274,7 +283,7 @@ impl Cores {
                 }
                 self.begin(node, exec, action);
             }
-            Command::Fence(order) => {
+            Command::Fence { order, .. } => {
                 let outcome = self.fence(node, &order.target);
                 let intent = order.intent;
                 self.inputs

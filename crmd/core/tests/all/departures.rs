@@ -2,10 +2,13 @@
 
 use crate::stage::{Stage, device, member, option, options, prefers, resource};
 use crmd_core::{
-    electorate::Rules,
-    entry::{Entry, Grade},
+    entry::Entry,
     input::Input,
     message::{Message, OrderKind},
+};
+use protocol::{
+    electorate::Rules,
+    fencing::Grade,
     request::{Request, Response},
 };
 use std::collections::BTreeSet;
@@ -30,7 +33,7 @@ fn cluster_with(further: &[&'static str]) -> Stage {
 /// Returns the refusal, if there is one by now.
 fn asks_to_depart(stage: &mut Stage, node: &str) -> Option<String> {
     stage.answers.clear();
-    stage.ask(Request::departure(node.into()));
+    stage.ask(Request::Depart { node: node.into() });
     stage.answers.iter().find_map(|answer| match answer {
         Response::Refused(refusal) => Some(refusal.text.clone()),
         _ => None,
@@ -54,7 +57,7 @@ fn has_stopped_r(stage: &Stage) -> bool {
     stage.ran.contains(&("r".to_owned(), "stop".to_owned()))
 }
 
-fn private_attributes(stage: &mut Stage) -> Vec<(crmd_core::ids::NodeName, String, String)> {
+fn private_attributes(stage: &mut Stage) -> Vec<(protocol::ids::NodeName, String, String)> {
     stage.ask(Request::PrivateAttributes);
     match stage.answers.pop() {
         Some(Response::PrivateAttributes(all)) => all,

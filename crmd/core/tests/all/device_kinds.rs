@@ -4,10 +4,10 @@
 
 use crate::stage::{Stage, change, option, options, prefers, resource};
 use crmd_core::{
-    entry::{Entry, Grade, SbdDaemon},
+    entry::{Entry, SbdDaemon},
     input::Input,
-    request::Request,
 };
+use protocol::{fencing::Grade, request::Request};
 
 const WAIT_MS: u64 = 90_000;
 

@@ -4,12 +4,8 @@
 
 use crate::stage;
 
-use crmd_core::{
-    entry::{Entry, Grade},
-    request::Request,
-    settings::Settings,
-    view::MemberView,
-};
+use crmd_core::entry::Entry;
+use protocol::{fencing::Grade, request::Request, settings::Settings, view::MemberView};
 use stage::{Stage, TERM, device, life, option, options, prefers, resource};
 
 /// What a node with the default settings promises.
@@ -161,6 +157,8 @@ fn fence_b(stage: &mut Stage, life_number: u64, reason: &str) {
         device: "power".to_owned(),
         by: None,
         at_s: stage.moment().wall_s,
+        proven: None,
+        is_takeover: false,
     });
     stage.stalls = false;
     stage.pass(3_000);

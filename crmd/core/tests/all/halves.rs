@@ -5,9 +5,12 @@
 use crate::stage;
 
 use crmd_core::{
-    entry::{Entry, Grade},
+    entry::Entry,
     input::Input,
     message::{Message, Proof},
+};
+use protocol::{
+    fencing::Grade,
     request::{Request, Response},
     settings::Settings,
     view::Alone,

@@ -6,7 +6,7 @@ use crate::{
     cores::Cores,
     stage::{change, device, option},
 };
-use crmd_core::{
+use protocol::{
     request::{Request, Response},
     view::{Awaited, WAITS, Wait},
 };

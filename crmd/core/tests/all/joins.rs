@@ -5,13 +5,16 @@
 use crmd_core::{
     Identity, Node,
     command::Command,
-    entry::{Entry, Keys, Member, Ports},
-    ids::{Life, Now},
+    entry::Entry,
     input::{Input, ProposeError},
+    state::Replicated,
+};
+use protocol::{
+    ids::{Life, Now},
+    member::{Keys, Member, Ports},
     record::RecordKind,
     request::{CibChange, RefusalKind, Request, Response},
     settings::Settings,
-    state::Replicated,
 };
 
 const NOW: Now = Now {
@@ -65,7 +68,7 @@ impl Founder {
     fn give(&mut self, input: Input) -> Option<Response> {
         let mut answer = None;
         self.node.take(self.now, input.into());
-        while let Some(command) = self.node.poll_command() {
+        while let Some(command) = self.node.next_command() {
             match command {
                 Command::Propose { proposal, .. } if self.lacks_lease => {
                     let result = Err(ProposeError::NotLeader(None));
@@ -232,7 +235,7 @@ fn entries_and_snapshots_of_before_keys_were_kept_are_understood() {
     let entry = r#"{"TokenUsed":{"digest":"t","node":"b"}}"#;
     let entry: Entry = serde_json::from_str(entry).unwrap();
     let mut state = Replicated::default();
-    state.apply(1, &entry);
+    state.apply_entry(1, &entry);
     assert!(state.keys.is_empty());
     let mut snapshot: serde_json::Value = serde_json::from_slice(&state.snapshot()).unwrap();
     snapshot.as_object_mut().unwrap().remove("keys");
@@ -337,6 +340,6 @@ fn refusals_push_no_change_out_of_the_history() {
 fn a_new_cluster_has_the_highest_level_before_its_first_member() {
     let a = Founder::new();
     let state = a.node.replicated();
-    assert_eq!(state.level(), crmd_core::level::Level::SUPPORTED);
+    assert_eq!(state.level(), protocol::level::Level::SUPPORTED);
     assert!(state.members.contains_key("a"));
 }

@@ -31,7 +31,6 @@ mod removed_nodes;
 mod sharing;
 mod stage;
 mod stories;
-mod successors;
 mod tickets;
 mod unfenced;
 mod unseen;

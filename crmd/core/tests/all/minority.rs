@@ -4,11 +4,10 @@
 
 use crate::stage::{Stage, change, device, member, option, options, prefers, resource};
 use crmd_core::{
-    entry::{Entry, Grade},
+    entry::Entry,
     message::{Message, OrderKind},
-    request::Request,
-    settings::Settings,
 };
+use protocol::{fencing::Grade, request::Request, settings::Settings};
 
 /// The minority, some seconds after it has begun to follow `no-quorum-policy`.
 fn parted(has_fencing: bool) -> Stage {

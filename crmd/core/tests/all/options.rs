@@ -5,10 +5,8 @@
 
 use crate::stage;
 
-use crmd_core::{
-    message::{Message, OrderKind},
-    request::Request,
-};
+use crmd_core::message::{Message, OrderKind};
+use protocol::request::Request;
 use stage::{Stage, change, option, options, prefers};
 use std::collections::BTreeSet;
 
@@ -162,7 +160,7 @@ fn a_request_to_fence_is_answered_only_when_no_device_is_tried_any_more() {
     let mut stage = serving("fencing-timeout", "10s", [r(""), prefers("b")]);
     begin(&mut stage);
     stage.answers.clear();
-    stage.ask(crmd_core::request::Request::Fence {
+    stage.ask(protocol::request::Request::Fence {
         target: "c".into(),
         action: "off".to_owned(),
         timeout_ms: 10_000,

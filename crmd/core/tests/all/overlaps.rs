@@ -6,11 +6,14 @@
 use crate::stage;
 
 use crmd_core::{
-    entry::{Entry, Grade},
-    ids::RequestId,
+    entry::Entry,
     input::{FenceOutcome, HostFinding, Input},
     journal::JournalRecord,
     message::{Message, NodeStatus, OrderKind},
+};
+use protocol::{
+    fencing::Grade,
+    ids::RequestId,
     request::{Request, Response},
     settings::Settings,
 };
@@ -124,6 +127,8 @@ fn a_result_counts_once() {
             device: "power".to_owned(),
             by: None,
             at_s: 1_800_000_001,
+            proven: None,
+            is_takeover: false,
         });
     }
     let b = &stage.node.replicated().members["b"];

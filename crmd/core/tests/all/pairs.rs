@@ -5,9 +5,12 @@
 use crate::stage;
 
 use crmd_core::{
-    entry::{Entry, Grade},
+    entry::Entry,
     input::{HostFinding, Input},
     message::Message,
+};
+use protocol::{
+    fencing::Grade,
     request::{Request, Response},
     settings::Settings,
     view::Alone,
@@ -236,6 +239,8 @@ fn was_a_pair(stage: &mut Stage, by: Grade) {
         device: "power".to_owned(),
         by: None,
         at_s: 0,
+        proven: None,
+        is_takeover: false,
     });
 }
 
@@ -866,6 +871,8 @@ fn who_gave_way_decides_nothing_before_it_has_the_state_of_the_others() {
         device: "root".to_owned(),
         by: None,
         at_s: 0,
+        proven: None,
+        is_takeover: false,
     });
     stage.distrusts_log = true;
     stage.tell(Input::LogIsDistrusted);
@@ -939,7 +946,7 @@ fn b_is_lost_beside_a_full_disk(is_log_writable: bool) -> Stage {
     stage.ask(stage::prefers("a"));
     stage.pass(2_000);
     assert_eq!(stage.starts().last(), Some(&"a"));
-    stage.notice(crmd_core::host::HostEvent::LogIsWritable(is_log_writable));
+    stage.tell(Input::LogIsWritable(is_log_writable));
     let trouble = Some("the disk is full".to_owned());
     stage.tell(Input::Storage { trouble });
     stage.lose_b();

@@ -4,9 +4,9 @@
 
 use crate::stage;
 
-use crmd_core::{
-    Identity, Node,
-    entry::{Entry, Grade},
+use crmd_core::{Identity, Node, entry::Entry};
+use protocol::{
+    fencing::Grade,
     ids::Now,
     pause::{Held, PauseChange, PauseEventKind, Remaining},
     request::{Request, Response},
@@ -227,7 +227,7 @@ fn restarted(stage: &Stage, wall_after_s: i64) -> u64 {
         mono_ms: 5,
         wall_s: stage.moment().wall_s + wall_after_s,
     };
-    let mut node = Node::new(identity, Settings::default(), now);
+    let mut node = Node::create(identity, Settings::default(), now);
     node.install_snapshot(&stage.node.snapshot()).unwrap();
     node.view(now).pauses.first().map_or(0, |p| p.left_ms)
 }

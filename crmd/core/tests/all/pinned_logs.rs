@@ -1,10 +1,10 @@
 //! Replays logs that pass through every feature level without a snapshot. After each entry, the state must be the one that
 //! release 0.7.0 derives. `crmd/releases/README.md` describes the files, which are never edited.
 
-use crmd_core::{
-    Identity, Node,
-    entry::{Member, Ports},
+use crmd_core::{Identity, Node};
+use protocol::{
     ids::{Life, Now},
+    member::{Member, Ports},
     settings::Settings,
 };
 use serde_json::{Map, Value, json};
@@ -37,7 +37,7 @@ fn for_each_log(after_each_entry: impl Fn(&mut Node)) {
         for (index, line) in (1..).zip(log.lines()) {
             let pinned: Value = serde_json::from_str(line).unwrap();
             let entry = serde_json::from_value(pinned["entry"].clone()).unwrap();
-            node.take(NOW, crmd_core::v2::Input::applied(index, entry));
+            node.take(NOW, crmd_core::input::Input::Applied { index, entry });
             after_each_entry(&mut node);
             let state = state_of(&node);
             assert_eq!(

@@ -4,11 +4,10 @@
 
 use crate::stage::{self, Stage, change};
 use crmd_core::{
-    entry::{Entry, Grade},
+    entry::Entry,
     input::{FenceOutcome, Input},
-    request::Request,
-    settings::Settings,
 };
+use protocol::{fencing::Grade, request::Request, settings::Settings};
 
 /// Sets up the test cluster: resource r runs on node a, the coordinator, and each other node gets a stopped resource named `on-NODE`. The
 /// simulated fence device answers only when a test says so, and no other node ever takes over as coordinator.

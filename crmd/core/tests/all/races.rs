@@ -6,9 +6,12 @@
 use crate::stage;
 
 use crmd_core::{
-    entry::{Entry, Grade},
+    entry::Entry,
     input::{FenceOutcome, HostFinding, Input},
     message::Message,
+};
+use protocol::{
+    fencing::Grade,
     request::{Request, Response},
     settings::Settings,
     view::{Alone, TakeoverView},
@@ -230,6 +233,8 @@ fn the_log_is_no_proof_while_the_rest_of_the_half_knows_better() {
             device: String::new(),
             by: None,
             at_s: stage.moment().wall_s,
+            proven: None,
+            is_takeover: false,
         });
     }
     assert_eq!(stage.took_over.len(), 0);
@@ -586,6 +591,8 @@ fn the_voters_never_become_a_set_that_has_no_majority_here() {
         device: "power".to_owned(),
         by: None,
         at_s: stage.moment().wall_s - 3_600,
+        proven: None,
+        is_takeover: false,
     });
     stage.pass(500);
     assert_eq!(stage.voters.last(), Some(&[1, 2, 3].into()));
@@ -679,25 +686,4 @@ fn priorities_and_a_lost_link_count_for_more_than_a_delay() {
     let healthy_ms = wait_with_delay("a", "b:30s", |_| {});
     let unplugged_ms = wait_with_delay("a", "a:30s", |stage| stage.lacks_carriers(&["eth0"]));
     assert!(unplugged_ms >= healthy_ms + 30_000, "{unplugged_ms}");
-}
-
-#[test]
-fn a_delay_counts_only_once_both_nodes_support_it() {
-    let mut stage = Stage::new();
-    stage.node.support_only(crmd_core::level::Level::FOUR);
-    (stage.obey, stage.power) = (true, Some(("ipmi", true)));
-    stage.heard.remove("c");
-    stage.apply(Entry::MemberRemoved { node: "c".into() });
-    stage.lead(stage::TERM);
-    stage.pass(1_000);
-    for request in [options(), device(), resource(), prefers("a")] {
-        stage.ask(request);
-    }
-    set_device(&mut stage, &[("pcmk_delay_base", "b:30s")]);
-    let preferred = |stage: &Stage| stage.node.replicated().preferred.clone().unwrap().node;
-    assert_eq!(&*preferred(&stage), "a");
-    let level = crmd_core::level::Level::FIVE;
-    stage.apply(Entry::FeatureLevel { level });
-    stage.pass(3_000);
-    assert_eq!(&*preferred(&stage), "b");
 }

@@ -5,14 +5,12 @@
 use crate::stage;
 
 use crmd_core::{
-    entry::{Entry, Grade},
+    entry::Entry,
     input::{DeviceSays, FenceOutcome, Input},
-    level::Level,
-    request::Request,
-    settings::Settings,
     state::Replicated,
 };
-use stage::{Stage, device, life, options};
+use protocol::{fencing::Grade, request::Request, settings::Settings};
+use stage::{Stage, device, options};
 
 const REBOOT: &str = "b-1-1:loss";
 
@@ -45,6 +43,8 @@ fn result(id: &str, at_s: i64) -> Entry {
         device: "power".to_owned(),
         by: Some("b".into()),
         at_s,
+        proven: None,
+        is_takeover: false,
     }
 }
 
@@ -203,23 +203,6 @@ fn a_node_that_a_person_had_switched_off_without_a_quorum_stays_off() {
 }
 
 #[test]
-fn below_level_5_the_log_knows_no_open_reboot() {
-    let mut stage = Stage::founded(life(1, "a"), Settings::default(), Some(Level::FOUR));
-    stage.old.insert("b");
-    (stage.obey, stage.fences_with) = (true, Some(Grade::VerifiedOff));
-    stage.lead(stage::TERM);
-    stage.pass(1_000);
-    stage.ask(options());
-    stage.ask(device());
-    stage.heard.remove("c");
-    stage.pass(20_000);
-    assert_eq!(stage.fenced, ["c"]);
-    let intents = stage.applied.iter();
-    let intents = intents.filter(|e| matches!(e, Entry::FenceIntent { .. }));
-    assert_eq!(intents.count(), 1);
-}
-
-#[test]
 fn a_coordinator_hands_over_before_it_is_fenced_and_goes_on_if_nobody_takes_the_lead() {
     let mut stage = three();
     stage.fences_with = None;
@@ -236,13 +219,23 @@ fn only_the_order_of_an_earlier_coordinator_is_marked_as_resumed() {
     let mut stage = three();
     stage.fences_with = None;
     stage.ask(fence("c", "reboot"));
-    let intents = &stage.node.replicated().intents;
-    let intent = intents.keys().next().unwrap().clone();
-    assert!(!stage.node.resumes_fencing(&intent));
+    assert!(stage.fenced == ["c"] && !stage.was_resumed);
+
+    let mut stage = three();
+    stage.fences_with = None;
     stage.tell(Input::Leader {
         term: 3,
         leader: None,
     });
+    stage.apply(Entry::FenceIntent {
+        intent: "asked-b-1".to_owned(),
+        target: "c".into(),
+        life_number: 1,
+        action: "reboot".to_owned(),
+        deadline_s: stage.moment().wall_s + 60,
+        origin: "root".to_owned(),
+    });
     stage.lead(4);
-    assert!(stage.node.resumes_fencing(&intent));
+    stage.pass(1_000);
+    assert!(stage.fenced == ["c"] && stage.was_resumed);
 }

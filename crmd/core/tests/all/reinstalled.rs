@@ -3,13 +3,8 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
 use crate::stage::{Stage, device, life, member, option, options};
-use crmd_core::{
-    Successor,
-    entry::{Entry, Grade, Ports},
-    input::Input,
-    message::PeerIdentity,
-    request::Request,
-};
+use crmd_core::{Successor, entry::Entry, input::Input, message::PeerIdentity};
+use protocol::{fencing::Grade, member::Ports, request::Request};
 use std::collections::BTreeSet;
 
 /// Node a has booted with the log of this cluster, in which these members vote. It hears nobody.

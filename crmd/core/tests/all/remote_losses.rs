@@ -5,11 +5,8 @@ use crate::{
     remote_rights::with_remote,
     stage::{change, life},
 };
-use crmd_core::{
-    entry::{Entry, Grade},
-    journal::JournalRecord,
-    request::Request,
-};
+use crmd_core::{entry::Entry, journal::JournalRecord};
+use protocol::{fencing::Grade, request::Request};
 
 #[test]
 fn the_connection_of_another_node_does_not_wait() {

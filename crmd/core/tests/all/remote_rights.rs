@@ -4,12 +4,15 @@
 
 use crate::stage::{self, Stage, TERM, device, member, options};
 use crmd_core::{
-    command::AgentAction,
-    entry::{Entry, Grade},
-    ids::RequestId,
+    entry::Entry,
     input::Input,
     journal::JournalRecord,
     message::{Message, Proof},
+};
+use protocol::{
+    action::AgentAction,
+    fencing::Grade,
+    ids::RequestId,
     request::{CibChange, RefusalKind, Request, Response},
 };
 

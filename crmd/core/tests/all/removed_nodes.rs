@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
 use crate::stage::{self, Stage, device, life, member, option, options, prefers, resource};
-use crmd_core::{
-    entry::{Entry, Grade},
-    input::Input,
+use crmd_core::{entry::Entry, input::Input};
+use protocol::{
+    fencing::Grade,
     request::{Request, Response},
     sides::Speaker,
 };
@@ -62,7 +62,7 @@ fn booted(before: &Stage, heard: &[&'static str]) -> Stage {
         .install_snapshot(&before.node.snapshot())
         .unwrap();
     stage.index = before.index;
-    let memory = serde_json::to_string(&before.node.side_memory()).unwrap();
+    let memory = serde_json::to_string(&before.standing.memory).unwrap();
     stage
         .node
         .recall_sides(serde_json::from_str(&memory).unwrap());
@@ -86,8 +86,10 @@ fn hear_with(stage: &mut Stage, from: &str, key: &str, report: &Value) {
     let is_member = stage.node.replicated().members.contains_key(from);
     let speaker = Speaker::new(from.into(), key.to_owned(), is_member);
     let report = serde_json::from_value(report.clone()).unwrap();
-    stage.node.hear_side(stage.moment(), &speaker, report);
-    stage.tell(Input::Tick);
+    stage.tell(Input::SideHeard {
+        from: speaker,
+        report,
+    });
 }
 
 fn hear(stage: &mut Stage, from: &str, report: &Value) {
@@ -214,13 +216,13 @@ fn forgotten_nodes_are_still_told_but_no_longer_believed() {
     for node in ["b", "c"] {
         stage.ask(Request::RemoveMember { node: node.into() });
     }
-    let told = json!(booted(&stage, &[]).node.side_report());
+    let told = json!(booted(&stage, &[]).standing.report);
     assert_eq!(told["own"]["removed"], json!({"b": 2, "c": 3}));
     for _ in 0..4 {
         hear(&mut stage, "b", &json!({"serves": true}));
         stage.pass(2_000);
     }
-    assert!(runs(&stage) && stage.node.sides_to_ask().is_empty());
+    assert!(runs(&stage) && stage.standing.to_ask.is_empty());
     assert!(concerns(&stage).contains("says that it serves"));
 }
 
@@ -258,7 +260,7 @@ fn a_removed_side_that_serves_goes_on_and_says_so() {
     stage.tell(Input::Disowned { by: "c".into() });
     stage.pass(20_000);
     assert!(runs(&stage) && stage.node.may_rejoin().is_err());
-    assert_eq!(json!(stage.node.side_report())["serves"], true);
+    assert_eq!(json!(stage.standing.report)["serves"], true);
     assert!(concerns(&stage).contains("takeover: c has removed the other nodes"));
 }
 
@@ -278,17 +280,14 @@ fn a_removed_node_without_a_quorum_stops_whatever_the_policy() {
 fn a_survivor_that_boots_asks_the_removed_nodes_for_a_bounded_time() {
     let before = survivor();
     let mut unanswered = booted(&before, &[]);
-    assert_eq!(
-        unanswered.node.sides_to_ask(),
-        [member("b", 2), member("c", 3)]
-    );
+    assert_eq!(unanswered.standing.to_ask, [member("b", 2), member("c", 3)]);
     unanswered.pass(9_000);
     assert!(!runs(&unanswered));
     unanswered.pass(3_000);
     assert!(runs(&unanswered));
 
     let mut answered = booted(&before, &[]);
-    let gives_way = json!({"heard": json!(before.node.side_report())["own"]});
+    let gives_way = json!({"heard": json!(before.standing.report)["own"]});
     for node in ["b", "c"] {
         hear(&mut answered, node, &gives_way);
     }
@@ -313,7 +312,7 @@ fn if_both_sides_serve_the_survivor_stops_until_a_person_decides() {
     stage.pass(2_000);
     assert!(!runs(&stage));
     assert!(concerns(&stage).contains("rejected: b serves although"));
-    assert_eq!(json!(stage.node.side_report())["own"]["given_up_for"], "b");
+    assert_eq!(json!(stage.standing.report)["own"]["given_up_for"], "b");
     take_over(&mut stage);
     assert_eq!(stage.took_over.len(), 1, "b has just been heard");
 
@@ -324,7 +323,7 @@ fn if_both_sides_serve_the_survivor_stops_until_a_person_decides() {
     again.tell(Input::Leader { term, leader });
     take_over(&mut again);
     assert!(runs(&again));
-    assert_eq!(again.node.sides_to_ask().len(), 2);
+    assert_eq!(again.standing.to_ask.len(), 2);
 }
 
 #[test]
@@ -367,7 +366,7 @@ fn a_removed_node_returns_with_its_copies_held_or_is_forgotten() {
     hear(&mut stage, "c", &json!({"serves": true}));
     stage.apply(Entry::MemberAdded(member("b", 4)));
     stage.pass(3_000);
-    assert!(runs(&stage) && stage.node.sides_to_ask().is_empty());
+    assert!(runs(&stage) && stage.standing.to_ask.is_empty());
     let held = constraints(&stage);
     assert!(
         held.contains("db-clone") && held.contains(r#""b""#),

@@ -5,11 +5,8 @@
 
 use crate::stage;
 
-use crmd_core::{
-    entry::{Entry, Grade},
-    input::Input,
-    message::Message,
-};
+use crmd_core::{entry::Entry, input::Input, message::Message};
+use protocol::fencing::Grade;
 use stage::{Stage, TERM, device, options, order, resource};
 
 /// sim-shell, seeds 3, 8 and 12 of its first version: a log that accepts nothing refuses at once, and the coordinator
@@ -42,6 +39,8 @@ fn a_leader_never_votes_itself_out() {
         device: "power".to_owned(),
         by: Some("b".into()),
         at_s: 1_800_000_000,
+        proven: None,
+        is_takeover: false,
     });
     // Another node may lose its vote.
     stage.heard.remove("b");

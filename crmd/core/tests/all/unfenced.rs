@@ -4,12 +4,15 @@
 
 use crate::stage::{self, Stage, change, life, option, prefers};
 use crmd_core::{
-    entry::{Entry, Keys, Ports},
+    entry::Entry,
     input::{HostFinding, Input},
+    state::Replicated,
+};
+use protocol::{
     level::Level,
+    member::{Keys, Ports},
     request::{Request, Response},
     settings::Settings,
-    state::Replicated,
 };
 
 const CHOICE: &str = "takeover-without-fencing";
@@ -20,7 +23,7 @@ const DEVICE: &str = r#"<primitive id="power" class="stonith" type="lab"/>"#;
 
 /// r runs on b, which says that its stops may take 400 s.
 fn b_serves(is_pair: bool, changes: Vec<Request>) -> Stage {
-    let mut stage = Stage::founded(life(1, "a"), Settings::default(), Some(Level::SUPPORTED));
+    let mut stage = Stage::founded(life(1, "a"), Settings::default(), Level::SUPPORTED.number());
     stage.obey = true;
     stage.lead(stage::TERM);
     stage.pass(2_000);
@@ -209,7 +212,7 @@ fn the_configuration_shows_the_choice_that_is_in_force() {
         .nodes_mut()
         .clear();
     stage.apply(Entry::Cib {
-        requests: vec![crmd_core::ids::RequestId {
+        requests: vec![protocol::ids::RequestId {
             node: "b".into(),
             unique: "deletion".into(),
         }],

@@ -4,10 +4,8 @@
 
 use crate::stage;
 
-use crmd_core::{
-    entry::{Entry, Grade},
-    settings::Settings,
-};
+use crmd_core::entry::Entry;
+use protocol::{fencing::Grade, settings::Settings};
 use stage::{Stage, device, options, prefers, resource};
 
 /// Nodes a and b; c is a witness.

@@ -1,7 +1,7 @@
 //! Membership is checked at every call: a real daemon, and callers with certificates of its cluster.
 
 use super::*;
-use crmd_core::v2::Message;
+use crmd_core::message::Message;
 use proto::{
     local::MembersRequest,
     peer::{Ack, Envelope, peer_client::PeerClient, raft_client::RaftClient},
@@ -62,16 +62,19 @@ impl Process {
     /// Asks as a member's join service does; `key` is empty if that service is of an older version.
     async fn takes_in(&self, address: IpAddr, named: &Named, key: &str) -> u64 {
         let digest = format!("{:064x}", rand::random::<u64>());
-        let token = Request::make_token(digest.clone(), 60);
+        let token = Request::MakeToken {
+            digest: digest.clone(),
+            valid_s: 60,
+        };
         assert_eq!(self.call(token).await, Response::Done);
-        let join = Request::join(
+        let join = Request::Join {
             digest,
-            key.to_owned(),
-            named.node.as_str().into(),
-            vec![address.to_string()],
-            crmd_core::entry::Ports::default(),
-            false,
-        );
+            key: key.to_owned(),
+            node: named.node.as_str().into(),
+            addresses: vec![address.to_string()],
+            ports: protocol::member::Ports::default(),
+            witness: false,
+        };
         match self.call(join).await {
             Response::Joined { member, .. } => member.raft_id,
             other => panic!("{other:?}"),
@@ -79,7 +82,7 @@ impl Process {
     }
 
     async fn removes(&self, node: &str) {
-        let removed = self.call(Request::remove_member(node.into()));
+        let removed = self.call(Request::RemoveMember { node: node.into() });
         assert_eq!(removed.await, Response::Done);
     }
 
@@ -232,7 +235,10 @@ async fn a_used_token_gives_no_second_certificate() {
     let cluster = Cluster::new();
     let founder = cluster.started().await;
     let token = Token::generate(&cluster.authority.fingerprint(), "test");
-    let made = Request::make_token(token.digest(), 60);
+    let made = Request::MakeToken {
+        digest: token.digest(),
+        valid_s: 60,
+    };
     assert_eq!(founder.call(made).await, Response::Done);
     let Err(JoinError::Refused(reason)) = joins_at(1, &founder, &token).await else {
         panic!("an older program has joined a new cluster");

@@ -1,8 +1,6 @@
 use super::*;
-use crmd_core::{
-    metrics::Executions,
-    view::{Concern, MemberView, NodeView, PauseView},
-};
+use crmd_core::metrics::Executions;
+use protocol::view::{Concern, MemberView, NodeView, PauseView};
 
 fn figures() -> Figures {
     let member = |node: &str, state: &str| MemberView {

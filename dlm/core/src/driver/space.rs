@@ -1,7 +1,7 @@
 //! This node's part in one lockspace.
 
 use super::Step;
-use crmd_core::lockspaces::{Lockspace, Member, NodeId, Serial, Stop};
+use protocol::lockspaces::{Lockspace, Member, NodeId, Serial, Stop};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

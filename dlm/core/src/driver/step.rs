@@ -1,7 +1,7 @@
 //! The effects of the driver.
 
 use super::Driver;
-use crmd_core::lockspaces::NodeId;
+use protocol::lockspaces::NodeId;
 
 /// One effect. The texts are the names of lockspaces, unless a variant says otherwise. A step may be repeated after a crash, so it succeeds
 /// if what it adds is there already, if what it removes is gone, or if its lockspace is gone.

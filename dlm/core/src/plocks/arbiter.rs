@@ -8,8 +8,8 @@ use super::{
     lock::{Ask, Key, Lock, Owner, Verb},
     message::{Content, Token},
 };
-use crmd_core::{
-    broken::{self, Omission},
+use crmd_core::broken::{self, Omission};
+use protocol::{
     ids::NodeName,
     lockspaces::{Epoch, Lockspace, NodeId},
 };

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// Whose locks on which file. All locks of one owner on one file are changed and reported together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Key {
     /// The file.
     pub inode: u64,
@@ -14,7 +13,6 @@ pub struct Key {
 
 /// A lock on a range of bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Lock {
     /// The first byte.
     pub start: u64,

@@ -4,7 +4,7 @@ use super::{
     Rival,
     lock::{Key, Owner},
 };
-use crmd_core::lockspaces::Epoch;
+use protocol::lockspaces::Epoch;
 use serde::{Deserialize, Serialize};
 
 /// Names one report of a node, and everything that follows from it. A later report has a higher token.

@@ -1,5 +1,5 @@
 use super::*;
-use crmd_core::lockspaces::Member;
+use protocol::lockspaces::Member;
 
 const TRY: [u8; 3] = [1, 0, 0];
 const WAIT: [u8; 3] = [1, 1, 0];

@@ -2,10 +2,9 @@
 
 #![allow(clippy::unwrap_used)] // nothing here but tests
 
-use cib::Element;
-use crmd_core::{confirmation::Confirmation, entry::Grade};
+use protocol::{confirmation::Confirmation, fencing::Grade};
 use recorder::{
-    Answer, Details, Observer, Question, Reply, What,
+    Answer, Details, Question, Reply, What,
     event::{Fenced, Step},
     search::Query,
     store::{self, Store},
@@ -31,7 +30,6 @@ fn first(reply: Reply) -> Option<(i64, Details)> {
 
 /// A fencing that has only taken a disk away, and its line.
 fn cut_off() -> (What, Vec<u8>) {
-    let cib = r#"<cib><configuration><resources><primitive id="disk" class="stonith" type="fence_scsi"/></resources></configuration></cib>"#;
     let what = What::Fenced(Fenced {
         node: "beta".to_owned(),
         action: "reboot".to_owned(),
@@ -39,7 +37,10 @@ fn cut_off() -> (What, Vec<u8>) {
         device: "disk".to_owned(),
         result: Ok(Grade::VerifiedOff),
     });
-    let details = Observer::new(false).details(&what, &Element::parse(cib).unwrap());
+    let details = Details {
+        confirmation: Some(Confirmation::CutOff),
+        ..Details::default()
+    };
     let mut line = Vec::new();
     store::write(&mut line, ("alpha/1", 1), 1_000, &what, &details);
     (what, line)

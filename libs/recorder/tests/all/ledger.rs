@@ -2,15 +2,12 @@
 
 #![allow(clippy::unwrap_used, clippy::panic)] // nothing here but tests
 
-use crmd_core::{
-    command::{AgentAction, Command},
-    entry::Grade,
-    input::{AgentOutcome, ExecStatus, Input},
-    journal::JournalRecord,
+use protocol::{
+    fencing::Grade,
     record::{Record, RecordKind},
 };
 use recorder::{
-    Event, Observer, What, causes,
+    Event, What, causes,
     event::{Failure, Fenced, Operation, Role},
     ledger,
 };
@@ -271,55 +268,4 @@ fn the_stop_of_a_coordinator_is_planned_for_every_member_of_a_group() {
         &[],
     );
     assert!(later.iter().all(|o| o.contains("Rebalancing")), "{later:?}");
-}
-
-#[test]
-fn the_last_good_sign_outlives_the_daemon() {
-    let monitor = |observer: &mut Observer, at_ms: i64, rc: i32| {
-        let action = AgentAction {
-            resource: "web".to_owned(),
-            class: "ocf".to_owned(),
-            provider: None,
-            kind: "Dummy".to_owned(),
-            operation: "monitor".to_owned(),
-            interval_ms: 1_000,
-            timeout_ms: 1_000,
-            parameters: [].into(),
-        };
-        let record = JournalRecord::Began {
-            exec: 1,
-            action: action.clone(),
-            transition_key: "1:1:0:x".to_owned(),
-            target_rc: 0,
-            record: [].into(),
-        };
-        observer.command(
-            at_ms,
-            &Command::RunAgent {
-                exec: 1,
-                record,
-                action,
-            },
-        );
-        let outcome = AgentOutcome {
-            rc,
-            status: ExecStatus::Done,
-            reason: String::new(),
-            started_wall_s: 0,
-            exec_ms: 0,
-            queue_ms: 0,
-        };
-        observer.input(at_ms, &Input::AgentDone { exec: 1, outcome })
-    };
-    let mut observer = Observer::new(false);
-    monitor(&mut observer, 1_000, 0);
-    monitor(&mut observer, 300_000, 0);
-    for _ in 0..2 {
-        let signs_ms = std::mem::replace(&mut observer, Observer::new(true)).signs_ms();
-        observer.inherit(signs_ms);
-    }
-    let Some(What::Operation(failed)) = monitor(&mut observer, 302_000, 7) else {
-        panic!("no news");
-    };
-    assert_eq!(failed.last_good_ms, Some(300_000));
 }

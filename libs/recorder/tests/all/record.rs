@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used)] // nothing here but tests
 
 use cib::Element;
-use crmd_core::{
+use protocol::{
     record::{Record, RecordKind},
     view::NodeView,
 };

@@ -75,7 +75,7 @@ cib::with_core_timeouts! {
 }
 
 impl Timing {
-    /// Returns the core's settings as the core's own type (`crmd_core::settings::Settings`), matched by field name.
+    /// Returns the core's settings as the core's own type (`protocol::settings::Settings`), matched by field name.
     ///
     /// ```
     /// #[derive(serde::Deserialize)]

@@ -14,7 +14,6 @@ const UNNAMED: &str = "systole";
 
 /// The cluster that a `corosync.conf` describes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct NodeList {
     /// Its name.
     pub cluster: String,
@@ -24,7 +23,6 @@ pub struct NodeList {
 
 /// A `node` section.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Listed {
     /// Its name. A node that is listed only by its address takes the name of its host.
     pub name: Option<String>,

@@ -45,7 +45,6 @@ pub(super) enum Answer {
 
 /// What has come of a question.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum Reply {
     /// The node has no cluster, and the same node list.
     NoCluster,

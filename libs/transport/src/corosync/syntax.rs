@@ -5,7 +5,6 @@ const DEEPEST: usize = 8;
 
 /// A line `name: value`.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Setting<'t> {
     /// Its number, from 1.
     pub line: usize,

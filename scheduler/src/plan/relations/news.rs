@@ -21,7 +21,6 @@ const OF_RESOURCE: [&str; 3] = ["master-", "fail-count-", "last-failure-"];
 
 /// A change in the status of a node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum News {
     /// The history of this resource has changed unexpectedly.
     Resource(String),

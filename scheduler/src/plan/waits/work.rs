@@ -10,7 +10,6 @@ use crate::{
 
 /// An operation that has not ended, or a fencing that the cluster has decided.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct Work {
     /// `None` for a fencing.
     pub resource: Option<String>,
@@ -28,7 +27,6 @@ pub struct Work {
 
 /// How far unfinished work has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Stage {
     /// It is going to be ordered.
     Planned,

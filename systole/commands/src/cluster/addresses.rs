@@ -2,10 +2,7 @@
 //! fenced, and says whether the cluster has taken the others.
 
 use super::{Failure, call, init::list, output::say};
-use crmd_core::{
-    level::Level,
-    view::{ADDRESSES_WAIT, MemberView, NodeView},
-};
+use protocol::view::{ADDRESSES_WAIT, MemberView, NodeView};
 use std::{
     io::ErrorKind,
     net::{IpAddr, TcpListener, UdpSocket},
@@ -33,12 +30,6 @@ pub(super) async fn check(config: &Config) -> Result<bool, Failure> {
     let Ok(view) = call::state(config).await else {
         return Ok(false);
     };
-    if is_lost_to_older_members(config, &view) {
-        return Err("members of the previous release would look for this node only at its old addresses and port, and fence \
-             it; the old daemons keep running: undo the edit of systole.toml until the feature level has risen \
-             (systole cluster status)"
-            .into());
-    }
     match mistake(config, &view) {
         Some(mistake) => {
             Err(format!("{mistake}; the old daemons keep running: correct systole.toml").into())
@@ -95,7 +86,7 @@ pub(super) async fn report(config: &Config) {
                 "The cluster now reaches this node at {addresses}."
             ));
         }
-        if !view.quorate || !can_record(&view) || Instant::now() >= until {
+        if !view.quorate || Instant::now() >= until {
             break;
         }
         sleep(LOOK).await;
@@ -116,21 +107,6 @@ fn in_file(config: &Config) -> Vec<String> {
 
 fn is_edited(config: &Config, view: &NodeView) -> bool {
     recorded(view).is_some_and(|m| m.addresses != in_file(config))
-}
-
-fn can_record(view: &NodeView) -> bool {
-    view.feature_level >= Some(Level::TWO.number())
-}
-
-fn is_lost_to_older_members(config: &Config, view: &NodeView) -> bool {
-    let leaves = |m: &MemberView| {
-        let keeps_one = in_file(config).iter().any(|a| m.addresses.contains(a));
-        !m.addresses.is_empty() && (!keeps_one || m.ports.crmd != config.ports.crmd)
-    };
-    !can_record(view)
-        && view.members.len() > 1
-        && !has_moved(view)
-        && recorded(view).is_some_and(leaves)
 }
 
 #[cfg(test)]
@@ -162,31 +138,5 @@ mod tests {
         let at = server.local_addr().unwrap();
         let used = of("'127.0.0.1'", &format!("crmd = {}", at.port())).unwrap();
         assert_eq!(used, format!("another program listens on {at}"));
-    }
-
-    #[test]
-    fn older_members_need_one_address_that_stays() {
-        let member = |node: &str, address: &str| MemberView {
-            node: node.into(),
-            addresses: vec![address.to_owned()],
-            ..MemberView::default()
-        };
-        let is_lost = |feature_level, addresses: &str| {
-            let text = format!(
-                "[cluster]\nname = 'c'\nid = 'c'\n[node]\nname = 'a'\nraft_id = 1\naddresses = [{addresses}]"
-            );
-            let view = NodeView {
-                node: "a".to_owned(),
-                members: vec![member("a", "192.0.2.1"), member("b", "192.0.2.2")],
-                feature_level,
-                ..NodeView::default()
-            };
-            is_lost_to_older_members(&Config::parse(&text, "test".as_ref()).unwrap(), &view)
-        };
-        for level in [None, Some(1)] {
-            assert!(is_lost(level, "'192.0.2.11'"));
-            assert!(!is_lost(level, "'192.0.2.1', '198.51.100.1'"));
-        }
-        assert!(!is_lost(Some(2), "'192.0.2.11'"));
     }
 }

@@ -2,12 +2,12 @@
 
 use super::Failure;
 use cib::Element;
-use crmd_core::{
-    request::RefusalKind,
-    v2::{NodeView, Response},
-};
 use proto::local::{
     CallRequest, MembersRequest, QueryRequest, StateRequest, local_client::LocalClient,
+};
+use protocol::{
+    request::{RefusalKind, Response},
+    view::NodeView,
 };
 use serde::Serialize;
 use std::time::Duration;

@@ -9,7 +9,7 @@ use crate::{
     report::Report,
 };
 use clap::Args;
-use crmd_core::lockspaces;
+use protocol::lockspaces;
 use std::{
     collections::BTreeSet,
     net::{IpAddr, SocketAddr},

@@ -7,7 +7,7 @@ use super::{
     waiting::{self, Active, Waited},
 };
 use cib::{Element, options::cluster};
-use crmd_core::v2::Request;
+use protocol::request::Request;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use transport::{config::Config, failed_start, in_cluster, local::LocalError, lock};

@@ -203,7 +203,6 @@ async fn round(plan: &Plan, own: &Own, path: &Path, timing: &Timing) -> Result<R
                 });
             }
             Reply::Unknown(reason) => unknown.push(format!("{other}: {reason}")),
-            reply => unknown.push(format!("{other}: {reply:?}")),
         }
     }
     Ok(match plan.list.nodes.first() {

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::report::Report;
 use cib::Element;
-use crmd_core::{v2::NodeView, view::REJECTED};
+use protocol::view::{NodeView, REJECTED};
 use scheduler::view::View;
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr},

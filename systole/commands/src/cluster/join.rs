@@ -8,9 +8,8 @@ use super::{
 };
 use crate::report::Report;
 use clap::Args;
-use crmd_core::{
-    request::TokenView,
-    v2::{Request, Response},
+use protocol::{
+    request::{Request, Response, TokenView},
     view::MemberView,
 };
 use serde_json::json;
@@ -103,7 +102,7 @@ async fn cancel(config: &Config, id: &str, report: &mut Report) -> Result<(), Fa
     }
     for TokenView { digest, .. } in tokens {
         let id = token_id(&digest);
-        call(config, &Request::cancel_token(digest), limit(config)).await?;
+        call(config, &Request::CancelToken { digest }, limit(config)).await?;
         report.set("changed", json!(true));
         report.line(&format!("Token {id} is cancelled."));
     }
@@ -152,7 +151,10 @@ pub(super) async fn new_token(config: &Config) -> Result<(String, Token), Failur
 
 /// Makes a token valid.
 pub(super) async fn record(config: &Config, token: &Token, valid: Duration) -> Result<(), Failure> {
-    let request = Request::make_token(token.digest(), valid.as_secs());
+    let request = Request::MakeToken {
+        digest: token.digest(),
+        valid_s: valid.as_secs(),
+    };
     call(config, &request, limit(config)).await?;
     // The coordinator may answer before this node knows the token, and lets anybody in.
     let until = Instant::now() + limit(config);
@@ -178,7 +180,7 @@ async fn join_address(config: &Config) -> Result<String, Failure> {
             .ok_or_else(|| "this node has no address".into());
     }
     let keeper = identity::keeper(dir).unwrap_or_default();
-    let members = call::state(config).await?.into_members();
+    let members = call::state(config).await?.members;
     let mut members = members.into_iter().filter(MemberView::is_here);
     let is_known = !config.identity_files().is_restricted() && *keeper != *config.node.name;
     let member = members.find(|m| is_known && *m.node == *keeper);
@@ -423,8 +425,8 @@ mod tests {
 
     #[test]
     fn the_timings_name_every_setting_of_the_core() {
-        let settings: crmd_core::settings::Settings = Timing::default().core().unwrap();
-        assert_eq!(settings, crmd_core::settings::Settings::default());
+        let settings: protocol::settings::Settings = Timing::default().core().unwrap();
+        assert_eq!(settings, protocol::settings::Settings::default());
         let fields = |value: serde_json::Value| value.as_object().map_or(0, serde_json::Map::len);
         let all = fields(serde_json::to_value(&settings).unwrap());
         let handed_over: serde_json::Value = Timing::default().core().unwrap();

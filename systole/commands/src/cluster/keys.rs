@@ -11,8 +11,8 @@ use super::{
     output::say,
 };
 use clap::{ArgGroup, Args};
-use crmd_core::{entry::Keys, record::RecordKind, v2::Request};
 use node::Node;
+use protocol::{member::Keys, record::RecordKind, request::Request};
 use std::{
     path::{Path, PathBuf},
     time::{Duration, Instant},
@@ -213,7 +213,7 @@ impl<'a> Cluster<'a> {
             return Err("this node has no quorum: see `systole status`".into());
         }
         let (mut running, mut absent) = (Vec::new(), Vec::new());
-        for member in view.into_members() {
+        for member in view.members {
             match Node::reach(config, &member).await {
                 Ok(node) => running.push(node),
                 Err(reason) if *member.node == *config.node.name => return Err(reason),
@@ -282,7 +282,7 @@ impl<'a> Cluster<'a> {
         let all: Vec<&Node> = self.running.iter().collect();
         self.renew(&all, &authority, authority.certificate_pem())
             .await?;
-        let members = call::state(self.config).await?.into_members();
+        let members = call::state(self.config).await?.members;
         if let Some(new) = members
             .iter()
             .find(|m| all.iter().all(|n| n.raft_id != m.raft_id))
@@ -372,7 +372,11 @@ impl<'a> Cluster<'a> {
     }
 
     async fn change(&self, node: &Node, from: &Keys, to: &Keys) -> Result<(), Failure> {
-        let request = Request::change_keys(node.name.as_str().into(), from.clone(), to.clone());
+        let request = Request::ChangeKeys {
+            node: node.name.as_str().into(),
+            from: from.clone(),
+            to: to.clone(),
+        };
         call(self.config, &request, self.limit()).await?;
         Ok(())
     }
@@ -445,7 +449,11 @@ impl<'a> Cluster<'a> {
     }
 
     async fn record(&self, what: String) -> Result<(), Failure> {
-        let request = Request::record(client::daemon::origin(), RecordKind::Done, what);
+        let request = Request::Record {
+            origin: client::daemon::origin(),
+            kind: RecordKind::Done,
+            what,
+        };
         call(self.config, &request, self.limit()).await?;
         Ok(())
     }

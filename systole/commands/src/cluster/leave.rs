@@ -12,9 +12,9 @@ use super::{
 };
 use crate::report::Report;
 use clap::Args;
-use crmd_core::{
+use protocol::{
     electorate::Majority,
-    v2::Request,
+    request::Request,
     view::{Alone, MemberView},
 };
 use std::{
@@ -99,9 +99,9 @@ fn warn_of_forgetting(config: &Config, node: &str) {
 async fn remove(config: &Config, node: &str, limit: Duration) -> Result<(), Failure> {
     let members = call::state(config)
         .await
-        .map(|view| view.into_members())
+        .map(|view| view.members)
         .unwrap_or_default();
-    let request = Request::remove_member(node.into());
+    let request = Request::RemoveMember { node: node.into() };
     call(config, &request, limit).await?;
     say(format_args!("'{node}' is no longer a member."));
     if members
@@ -207,7 +207,7 @@ async fn others(config: &Config) -> Others {
                 are_away: !removed.is_empty(),
             };
         }
-        let mut all = view.into_members();
+        let mut all = view.members;
         all.retain(|member| !member.is_remote() && *member.node != **own);
         let runs = |member: &MemberView| member.state == "online";
         let are_away = !all.is_empty() && !all.iter().any(runs);

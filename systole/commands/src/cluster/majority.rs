@@ -5,10 +5,10 @@ use super::{
     call::{self, call},
 };
 use crate::quorum;
-use crmd_core::{
-    electorate::{Absence, Rules},
-    level::Level,
-    v2::{self, NodeView, Request, Response},
+use protocol::{
+    electorate::Rules,
+    request::{Request, Response},
+    view::NodeView,
 };
 use std::time::Duration;
 use transport::config::Config;
@@ -29,15 +29,9 @@ pub(super) async fn may_depart(config: &Config, limit: Duration) -> Result<(), F
     if members.len() == 1 || members.any(|m| *m.node == *view.node && m.is_remote()) {
         return Ok(());
     }
-    if view.level() >= Level::FIVE {
-        let request = v2::Request::depart(view.node.as_str().into());
-        call(config, &request.written_for(view.level()), limit).await?;
-        return Ok(());
-    }
-    // An older coordinator does not judge, and lets the node exit before it has voted.
-    let electorate = quorum::electorate(&view, rules(config, &view).await);
-    let obstacle = electorate.obstacle_to_removal(&view.node, Absence::Stop);
-    obstacle.map_or(Ok(()), |text| Err(text.into()))
+    let node = view.node.as_str().into();
+    call(config, &Request::Depart { node }, limit).await?;
+    Ok(())
 }
 
 async fn rules(config: &Config, view: &NodeView) -> Rules {

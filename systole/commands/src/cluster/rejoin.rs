@@ -12,11 +12,10 @@ use super::{
 };
 use crate::report::Report;
 use clap::Args;
-use crmd_core::{
-    sides::{INVITATION_FILE, INVITATION_HEADER, MEMORY_FILE, Memory, Removed, TOKEN_HEADER},
-    v2::calls::{Answer, ToMember},
+use protocol::{
+    calls::{Answer, ToMember},
+    sides::{INVITATION_FILE, MEMORY_FILE, Memory, Removed},
 };
-use proto::peer::{Hello, peer_client::PeerClient};
 use rustix::process::{Pid, WaitOptions, waitpid};
 use std::{
     io::ErrorKind,
@@ -25,7 +24,6 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::time::{sleep, timeout};
-use tonic::{Request, Status};
 use tracing::{info, warn};
 use transport::{
     calls, checked,
@@ -141,7 +139,10 @@ async fn invite(config: &Config, removed: &Removed) -> Result<(), Failure> {
     let connection = connection.map_err(|e| format!("{e}: start '{node}'; {OTHERWISE}"))?;
     let (address, token) = new_token(config).await?;
     record(config, &token, LIMIT).await?;
-    let call = ToMember::invite(address.to_string(), token.to_string());
+    let call = ToMember::Invite {
+        address: address.to_string(),
+        token: token.to_string(),
+    };
     let sent = send(config, &connection, &call).await;
     sent.map_err(|e| format!("'{node}' does not accept the invitation ({e}); {OTHERWISE}").into())
 }
@@ -178,9 +179,19 @@ async fn token_of(config: &Config, other: &Removed) -> Result<ToMember, Failure>
     let (_, authorities) = identity::public_part(&config.paths.identity_dir)?;
     let authority = authorities.first().ok_or("this node trusts no CA")?;
     let token = Token::generate(authority, &config.cluster.name).at(&connection.0.peer);
-    send(config, &connection, &ToMember::make_token(token.digest())).await?;
+    send(
+        config,
+        &connection,
+        &ToMember::MakeToken {
+            digest: token.digest(),
+        },
+    )
+    .await?;
     let address = SocketAddr::new(connection.1, other.member.ports.join);
-    Ok(ToMember::invite(address.to_string(), token.to_string()))
+    Ok(ToMember::Invite {
+        address: address.to_string(),
+        token: token.to_string(),
+    })
 }
 
 /// Connects to the crmd of a removed node, which must still have its key. Also returns the address that has answered.
@@ -221,30 +232,12 @@ async fn send(
     let sending = async {
         match calls::call::<Answer>(connection.channel.clone(), call).await? {
             Some(_) => Ok(()),
-            None => send_as_header(connection, call).await,
+            None => Err(calls::unknown()),
         }
     };
     let limit = Duration::from_millis(config.timing.request_timeout_ms);
     let answer = timeout(limit, sending).await?;
     answer.map_err(|status| status.message().into())
-}
-
-/// Makes a call as release 0.5.0 expects it: in the header of an empty greeting.
-async fn send_as_header(connection: &Connection, call: &ToMember) -> Result<(), Status> {
-    let (header, value) = match call {
-        ToMember::Invite { address, token, .. } => {
-            (INVITATION_HEADER, format!("{address} {token}"))
-        }
-        ToMember::MakeToken { digest, .. } => (TOKEN_HEADER, digest.clone()),
-        _ => return Err(calls::unknown()),
-    };
-    let mut request = Request::new(Hello::default());
-    let value = value
-        .parse()
-        .map_err(|_| Status::invalid_argument("the address is not in ASCII"))?;
-    request.metadata_mut().insert(header, value);
-    let mut client = PeerClient::new(connection.channel.clone());
-    client.greet(request).await.map(drop)
 }
 
 /// Joins with the invitation that crmd has left for the supervisor, if there is one, and ends the daemons of the former membership.

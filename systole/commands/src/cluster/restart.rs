@@ -107,7 +107,7 @@ fn reads_format(config: &Config) -> Result<(), Failure> {
 /// Returns an error if this node's watchdog is armed and the restarted daemons would not feed it, so that it would reset the host. That happens
 /// if `[watchdog]` has been removed from the configuration, or if the device fails the hardware check.
 async fn keeps_watchdog(config: &Config) -> Result<(), Failure> {
-    let members = call::state(config).await.map(|state| state.into_members());
+    let members = call::state(config).await.map(|state| state.members);
     let mut members = members.iter().flatten();
     let runs = members.any(|m| *m.node == *config.node.name && m.watchdog_ms.is_some());
     match &config.watchdog {

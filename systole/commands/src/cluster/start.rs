@@ -9,9 +9,9 @@ use super::{
 use crate::report::Report;
 use clap::Args;
 use client::unit::{UNIT, unit_enabled, unit_installed};
-use crmd_core::{
-    v2::{NodeView, Request},
-    view::Concern,
+use protocol::{
+    request::Request,
+    view::{Concern, NodeView},
 };
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;

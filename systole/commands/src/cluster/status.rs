@@ -3,7 +3,7 @@
 use super::{Failure, call, output::say};
 use crate::{report::Report, version};
 use cib::options::cluster::HOLD_FEATURE_LEVEL;
-use crmd_core::view::NodeView;
+use protocol::view::NodeView;
 use scheduler::Options;
 use serde_json::{Map, json};
 use std::path::Path;
@@ -132,7 +132,7 @@ pub(super) async fn as_json(path: &Path, report: &mut Report) -> Result<(), Fail
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crmd_core::view::MemberView;
+    use protocol::view::MemberView;
 
     #[test]
     fn it_names_who_holds_the_feature_level_back() {

@@ -7,14 +7,14 @@ use super::{
 };
 use cib::fencing::Action;
 use clap::Args;
-use crmd_core::{
-    confirmation::Confirmation,
-    entry::Grade,
-    ids::NodeName,
-    v2::{NodeView, Request},
-    view::TakeoverView,
-};
 use proto::fencing::{FenceRequest, fencing_client::FencingClient};
+use protocol::{
+    confirmation::Confirmation,
+    fencing::Grade,
+    ids::NodeName,
+    request::Request,
+    view::{NodeView, TakeoverView},
+};
 use std::{
     io::{self, IsTerminal, Write},
     time::Duration,
@@ -69,7 +69,7 @@ impl Takeover {
             )
             .into());
         }
-        call(config, &Request::take_over(origin), LIMIT).await?;
+        call(config, &Request::TakeOver { origin }, LIMIT).await?;
         say(format_args!(
             "{} leads alone. When a removed node runs again and reaches this one, it starts nothing until you run here: \
              systole cluster rejoin NODE\n\

@@ -13,8 +13,8 @@ use client::{
     source::{self, Source, of_daemon},
     time,
 };
-use crmd_core::view::QUARANTINE;
 use proto::fencing::KeepRequest;
+use protocol::view::QUARANTINE;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use std::{

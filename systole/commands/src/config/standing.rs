@@ -8,7 +8,7 @@ use cib::{
     marks::is_mark,
     options::{cluster, node},
 };
-use crmd_core::software::OF_COORDINATOR;
+use protocol::software::OF_COORDINATOR;
 use std::collections::BTreeSet;
 use stonithd_core::{OUT_REASON, OUT_UNTIL};
 

@@ -2,8 +2,8 @@
 //! are in sets whose elements the kernel removes when their time is up.
 
 use client::{Failure, exit};
-use crmd_core::view::MemberView;
 use process::{End, Program};
+use protocol::view::MemberView;
 use std::{
     collections::BTreeSet,
     net::{IpAddr, ToSocketAddrs},

@@ -3,12 +3,12 @@
 use super::firewall::Cut;
 use clap::Subcommand;
 use client::{Failure, exit};
-use crmd_core::{v2::NodeView, view::MemberView};
 use diagnosis::{
     drill::{Effect, Forecast, claim::Ban, faults},
     status::pauses,
     view::in_service,
 };
+use protocol::view::{MemberView, NodeView};
 use scheduler::view::{Kind, NodeKind, Resource, ResourceIndex, Role, View};
 
 /// The faults, from mild to harsh.

@@ -5,7 +5,7 @@ use client::{
     Failure, exit,
     source::{Source, of_daemon},
 };
-use crmd_core::v2::Request;
+use protocol::request::Request;
 
 pub(super) fn is_root() -> bool {
     nix::unistd::geteuid().is_root()

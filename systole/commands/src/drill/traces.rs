@@ -23,13 +23,13 @@ use client::{
     source::{Source, of_daemon},
     time,
 };
-use crmd_core::{record::RecordKind, v2::Request};
 use diagnosis::drill::claim::{self, Ban, Claim};
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
 use proto::fencing::AskRequest;
+use protocol::{record::RecordKind, request::Request};
 use recorder::{Deed, DrillStage};
 use scheduler::view::View;
 use serde::{Deserialize, Serialize};
@@ -360,7 +360,11 @@ fn fence(node: &str, time: Duration) -> Result<(), Failure> {
 
 fn note(source: &mut Source, deed: &Deed) -> Result<(), Failure> {
     for what in deed.lines() {
-        let request = Request::record(origin(), RecordKind::Done, what);
+        let request = Request::Record {
+            origin: origin(),
+            kind: RecordKind::Done,
+            what,
+        };
         source.live()?.request(&request, None).map_err(of_daemon)?;
     }
     Ok(())
@@ -426,7 +430,11 @@ fn forget_failure(source: &mut Source, resource: &str) -> Result<(), Failure> {
             configuration::set_transient(source, &own, &name, None)
         });
     }
-    let request = Request::cleanup(Some(resource.to_owned()), Some(own.as_str().into()), true);
+    let request = Request::Cleanup {
+        resource: Some(resource.to_owned()),
+        node: Some(own.as_str().into()),
+        failed_only: true,
+    };
     source
         .live()?
         .request(&request, None)

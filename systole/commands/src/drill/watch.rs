@@ -19,13 +19,13 @@ use client::{
     source::{Source, of_daemon},
     time,
 };
-use crmd_core::{v2::NodeView, view::MemberView};
 use dashboard::model::Entry;
 use diagnosis::{
     drill::{Forecast, Placement, failures},
     history::Story,
     status,
 };
+use protocol::view::{MemberView, NodeView};
 use recorder::{Deed, DrillStage, ledger::LOOK_BACK_MS, search::Query};
 use scheduler::view::View;
 use std::{

@@ -16,12 +16,12 @@ use client::{
     source::{Source, of_daemon},
     values,
 };
-use crmd_core::{
-    v2::Request,
-    view::{MemberView, NodeView},
-};
 use diagnosis::status::{Now, numbered, pauses, wiring};
 use proto::fencing::CheckRequest;
+use protocol::{
+    request::Request,
+    view::{MemberView, NodeView},
+};
 use scheduler::view::View;
 use std::{collections::BTreeSet, time::Duration};
 use stonithd_core::Grade;
@@ -206,12 +206,10 @@ fn probes(targets: &[Target], view: &View) -> Vec<Request> {
             continue;
         }
         let nodes = device.running_on.iter().filter_map(|n| view.nodes.get(*n));
-        requests.extend(nodes.filter(|n| n.online).map(|node| {
-            Request::cleanup(
-                Some(device.name.clone()),
-                Some(node.name.as_str().into()),
-                false,
-            )
+        requests.extend(nodes.filter(|n| n.online).map(|node| Request::Cleanup {
+            resource: Some(device.name.clone()),
+            node: Some(node.name.as_str().into()),
+            failed_only: false,
         }));
     }
     requests

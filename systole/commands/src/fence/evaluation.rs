@@ -1,9 +1,9 @@
 //! Evaluates the answers that all nodes got from all fence devices: which nodes can be fenced, from where, and what is wrong.
 
 use cib::{Element, fencing::Kind};
-use crmd_core::view::NodeView;
 use diagnosis::status::{Problem, fence_faults, is_cut, problem, proves_too_little, watchdogs};
 use proto::fencing::{Lookout, Way};
+use protocol::view::NodeView;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use stonithd_core::{Device, Grade, HostCheck, Registry};
@@ -547,8 +547,8 @@ fn bytes(text: &str) -> Option<[u8; 16]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crmd_core::view::{Concern, MemberView};
     use expect_test::expect;
+    use protocol::view::{Concern, MemberView};
 
     fn way(target: &str, answer: &str) -> Way {
         Way {

@@ -11,13 +11,9 @@ use client::{
     source::{Source, of_daemon},
     values,
 };
-use crmd_core::{
-    confirmation::Confirmation,
-    v2::{LeftOff, Request},
-    view::MemberView,
-};
 use diagnosis::status;
 use proto::fencing::{AskRequest, FenceReply};
+use protocol::{confirmation::Confirmation, fencing::LeftOff, request::Request, view::MemberView};
 use std::{
     thread::sleep,
     time::{Duration, Instant},
@@ -79,7 +75,7 @@ impl LiveTest {
     /// The state of the node before the test.
     fn target(&self, source: &mut Source) -> Result<MemberView, Failure> {
         let own = source.own_node();
-        let members = source.live()?.view().map_err(of_daemon)?.into_members();
+        let members = source.live()?.view().map_err(of_daemon)?.members;
         let mut members = members.into_iter();
         let member = members.find(|m| m.node.eq_ignore_ascii_case(&self.node));
         let member = member.ok_or_else(|| {
@@ -140,7 +136,7 @@ impl LiveTest {
         let until = begun + Duration::from_millis(self.wait);
         let mut has_told = false;
         while Instant::now() < until {
-            let members = daemon.view().map_err(of_daemon)?.into_members();
+            let members = daemon.view().map_err(of_daemon)?.members;
             let mut members = members.iter();
             let is_back =
                 |m: &&MemberView| m.node == *node && m.state == "online" && m.life > before.life;

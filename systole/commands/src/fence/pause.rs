@@ -10,11 +10,11 @@ use client::{
     source::{Source, of_daemon},
     time, values,
 };
-use crmd_core::{v2::Request, view::PauseView};
 use diagnosis::status::{
     Now, pauses,
     pending::{self, Pending},
 };
+use protocol::{request::Request, view::PauseView};
 use stonithd_core::Registry;
 
 /// Take fencing out of service for a while. It resumes automatically.
@@ -94,13 +94,13 @@ impl Disable {
             ));
             return Ok(exit::OK);
         }
-        let request = Request::pause_fencing(
-            self.node.as_deref().map(Into::into),
-            self.for_ms,
-            self.requests == Requests::Refuse,
-            self.reason.clone(),
-            who(&source),
-        );
+        let request = Request::PauseFencing {
+            node: self.node.as_deref().map(Into::into),
+            for_ms: self.for_ms,
+            refuses: self.requests == Requests::Refuse,
+            reason: self.reason.clone(),
+            origin: who(&source),
+        };
         source.live()?.request(&request, None).map_err(of_daemon)?;
         let lasting = time::lasting(self.for_ms);
         output.line(&match &self.node {
@@ -113,7 +113,7 @@ impl Disable {
                  resources wait. To resume earlier: systole fence enable"
             ),
         });
-        let members = source.live()?.view().map_err(of_daemon)?.into_members();
+        let members = source.live()?.view().map_err(of_daemon)?.members;
         if members.iter().any(|m| m.watchdog_ms.is_some()) {
             output.line(
                 "Watchdogs keep running: a node that loses the quorum or hangs is still reset.",
@@ -190,7 +190,10 @@ impl Enable {
         lasting: &[PauseView],
         output: &mut Output,
     ) -> Result<(), Failure> {
-        let request = Request::resume_fencing(self.node.as_deref().map(Into::into), who(source));
+        let request = Request::ResumeFencing {
+            node: self.node.as_deref().map(Into::into),
+            origin: who(source),
+        };
         source.live()?.request(&request, None).map_err(of_daemon)?;
         output.line(&match &self.node {
             Some(node) if pauses::covers(lasting, node) => format!(
@@ -207,7 +210,7 @@ impl Cancel {
     pub(super) fn run(&self, output: &mut Output) -> Result<u8, Failure> {
         let mut source = Source::from_environment()?;
         let target = self.node.as_str().into();
-        let request = Request::cancel_fencing(target);
+        let request = Request::CancelFencing { target };
         source.live()?.request(&request, None).map_err(of_daemon)?;
         output.line(&format!("The request to fence {} is cancelled.", self.node));
         let unclean = pending::unclean(&Now::look(&mut source)?.view);

@@ -19,10 +19,10 @@ use client::{
     source::{Source, of_daemon},
     values,
 };
-use crmd_core::{v2::Request, view::MemberView};
 use device::{Form, Parameters};
 use login::{Login, Password};
 use proto::fencing::{CheckRequest, KeepRequest, Machine};
+use protocol::{request::Request, view::MemberView};
 use sbd_node::SbdNode;
 use scheduler::view::View;
 use serde_json::json;
@@ -309,7 +309,11 @@ fn forget_failures(source: &mut Source, id: &str) -> Result<(), Failure> {
         .iter()
         .filter_map(|f| view.resources.get(f.resource));
     if failed.any(|device| device.name == id) {
-        let request = Request::cleanup(Some(id.to_owned()), None, true);
+        let request = Request::Cleanup {
+            resource: Some(id.to_owned()),
+            node: None,
+            failed_only: true,
+        };
         // If that fails, the device still fences, and the status names the failure.
         let _ = source.live()?.request(&request, Some(START_LIMIT));
     }

@@ -16,8 +16,8 @@ use crate::{
     },
 };
 use cib::Element;
-use crmd_core::copies::Report;
 use ocf_agents::postgresql::{RECORD, complete_copies};
+use protocol::copies::Report;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, path::PathBuf};
 

@@ -9,9 +9,9 @@ use super::{
 use crate::{configuration as config, progress::Progress};
 use cib::{Element, options::resource::TARGET_ROLE};
 use client::{Failure, source::Source, time};
-use crmd_core::request::PRIVATE;
 use nix::sys::signal::{SigSet, Signal};
 use ocf_runner::OcfCode;
+use protocol::request::PRIVATE;
 use std::{
     collections::BTreeMap,
     process, thread,

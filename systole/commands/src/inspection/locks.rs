@@ -21,8 +21,8 @@ use client::{
     source::{Source, of_daemon},
     time,
 };
-use crmd_core::lockspaces;
 use process::shell::typed;
+use protocol::lockspaces;
 use scheduler::view::{NodeKind, View};
 use std::{
     collections::BTreeMap, fs, net::SocketAddr, os::unix::fs::MetadataExt, path::Path,
@@ -134,7 +134,7 @@ fn without_module(name: &str, shown_at: &str) -> Option<Remark> {
 
 /// Calls only our own port. Nothing listens there yet, so a refusal shows that the way is open.
 fn closed_ports(source: &mut Source) -> Result<Option<Remark>, Failure> {
-    let state = source.live()?.state().map_err(of_daemon)?;
+    let state = source.live()?.view().map_err(of_daemon)?;
     let members = state
         .members
         .iter()

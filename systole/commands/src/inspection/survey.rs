@@ -17,11 +17,8 @@ use client::{
     source::{self, Source, of_daemon},
     time,
 };
-use crmd_core::{
-    request::PRIVATE,
-    v2::{Request, Response},
-};
 use proto::tasks::task::Kind;
+use protocol::request::{PRIVATE, Request, Response};
 use scheduler::view::View;
 use std::collections::BTreeMap;
 

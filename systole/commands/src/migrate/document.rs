@@ -11,7 +11,7 @@ use cib::{
     options::{self, CLUSTER, RESOURCE, cluster},
     upgrade::{self, NoteKind},
 };
-use crmd_core::unfenced::Choice;
+use protocol::unfenced::Choice;
 
 /// Options that the other cluster manager wrote for itself.
 const GENERATED: [&str; 4] = [
@@ -124,7 +124,7 @@ fn without_state(document: &mut Element, report: &mut Report) {
             }
             !is_generated
         });
-        for (name, value) in crmd_core::software::OF_COORDINATOR {
+        for (name, value) in protocol::software::OF_COORDINATOR {
             for pair in set.children_mut().filter(|p| p.attr("name") == Some(name)) {
                 pair.set_attr("value", value);
                 report.about(name, OWN_STATE);

@@ -2,7 +2,7 @@
 
 use super::{Migration, Step, nodes};
 use crate::ports::{self, firewall};
-use crmd_core::lockspaces;
+use protocol::lockspaces;
 use std::{io, net::IpAddr};
 use transport::config::Ports;
 

@@ -2,7 +2,7 @@
 
 use super::{found::Found, installation::Stack};
 use cib::Element;
-use crmd_core::unfenced::Choice;
+use protocol::unfenced::Choice;
 use scheduler::{NoQuorum, Options};
 
 /// Corosync's default `token`, and what each node beyond two adds to it.

@@ -5,7 +5,7 @@ use super::{
     nodes::{Member, Resolver},
     report::Fate,
 };
-use crmd_core::electorate::Majority;
+use protocol::electorate::Majority;
 use std::net::IpAddr;
 
 /// The machine that joins with `--witness`.

@@ -3,12 +3,12 @@
 
 use super::{guard::CHANGING, subject::Subject};
 use cib::{Element, options::resource};
-use crmd_core::{UNCOUNTED, what_if};
 use diagnosis::{
     operation_input::{Ordered, PROMOTED, Wanted, is_of},
     status::starts_nothing,
     what_if::status::{NodeChange, change_node, record},
 };
+use protocol::{action::UNCOUNTED, what_if};
 use scheduler::{
     Failing, base_name, count_failure,
     graph::{Action, ActionKind},

@@ -10,8 +10,8 @@ use cib::{
     agents::{Agent, Capability},
 };
 use client::{Failure, exit, source::Source, time};
-use crmd_core::copies::{Advice, State};
 use diagnosis::copies::{self, Copy};
+use protocol::copies::{Advice, State};
 use scheduler::view::View;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -43,7 +43,7 @@ pub(super) fn refuse_blocking(before: &Element, end: &View) -> Result<(), Failur
 /// Warns of the databases that are only in memory, and whose primary ends without a successor on another node.
 pub(super) fn erased(before: &Element, forecast: &Forecast) -> Vec<String> {
     let later = forecast.end.as_ref().map(instances::of).unwrap_or_default();
-    let volatile = crmd_core::copies::all(before).filter(|(node, id, report)| {
+    let volatile = protocol::copies::all(before).filter(|(node, id, report)| {
         let mut primaries = later.iter().filter(|(_, it)| it.is_promoted);
         ocf_agents::redis::is_volatile(report)
             && forecast.demotes.contains(*id)

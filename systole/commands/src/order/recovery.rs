@@ -15,7 +15,7 @@ use client::{
     source::{Source, of_daemon},
     time,
 };
-use crmd_core::v2::Request;
+use protocol::request::Request;
 use scheduler::view::View;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -95,7 +95,11 @@ fn forget_failures(
         .into_keys()
         .filter(is_meant)
     {
-        let request = Request::cleanup(Some(name), Some(node.as_str().into()), false);
+        let request = Request::Cleanup {
+            resource: Some(name),
+            node: Some(node.as_str().into()),
+            failed_only: false,
+        };
         // The service may come back without it, and what does not is reported.
         if let Err(failure) = source.live()?.request(&request, None).map_err(of_daemon) {
             print_error(&format!(

@@ -35,7 +35,7 @@ pub(crate) fn others(source: &mut Source, limit: Duration) -> Result<(), Failure
     }
     let (own, members) = (
         source.own_node(),
-        source.live()?.view().map_err(of_daemon)?.into_members(),
+        source.live()?.view().map_err(of_daemon)?.members,
     );
     let here = members.iter().filter(|m| m.is_here() && !m.witness);
     let nodes: Vec<String> = here.map(|m| m.node.to_string()).collect();
@@ -134,7 +134,7 @@ fn announce(source: &mut Source) -> Result<(), Failure> {
     config::set_transient(
         source,
         &own,
-        crmd_core::generation::FULL_STOP,
+        protocol::request::FULL_STOP,
         Some(until_s.to_string()),
     )
 }
@@ -157,7 +157,7 @@ fn wait_until_gone(source: &mut Source, nodes: &[String], limit: Duration) -> Re
             return Err(Failure::new(exit::TIMEOUT, text));
         }
         thread::sleep(PAUSE);
-        let members = source.live()?.view().map_err(of_daemon)?.into_members();
+        let members = source.live()?.view().map_err(of_daemon)?.members;
         left.retain(|node| {
             members
                 .iter()

@@ -6,9 +6,9 @@ use super::{legacy, steering};
 use crate::configuration as config;
 use cib::Element;
 use client::{Failure, source::Source, time};
-use crmd_core::request::PRIVATE;
 use diagnosis::rolling::{HALT, LIMIT, SINCE, StoredPlan, property};
 use proto::tasks::RollingOrder;
+use protocol::request::PRIVATE;
 use std::time::Duration;
 
 pub(super) const ID: &str = cib::marks::ROLLING;

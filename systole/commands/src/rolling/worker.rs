@@ -24,7 +24,7 @@ use client::{
     source::{Source, of_daemon},
     time,
 };
-use crmd_core::electorate::Rules;
+use protocol::electorate::Rules;
 use scheduler::view::{NodeKind, View};
 use std::{
     fs::OpenOptions,

@@ -7,8 +7,8 @@ use crate::{
     report::Report,
 };
 use client::{Failure, exit, source::Source, time};
-use crmd_core::copies::State;
 use diagnosis::copies::{self, Copy};
+use protocol::copies::State;
 use scheduler::view::View;
 use std::{
     thread,

@@ -9,9 +9,9 @@ use crate::{
 };
 use cib::Element;
 use client::{Failure, exit, source::Source, time};
-use crmd_core::copies::State;
 use diagnosis::copies::{self, Copy};
 use ocf_agents::postgresql::{AGENT, RESTART, Remarks};
+use protocol::copies::State;
 use scheduler::view::View;
 use std::{
     thread,

@@ -22,7 +22,6 @@ use client::{
     source::{Source, of_daemon},
     time,
 };
-use crmd_core::level::Level;
 use diagnosis::lock_users::{LockUsers, needs_freeze};
 use scheduler::view::{NodeKind, View};
 
@@ -74,7 +73,7 @@ pub(super) fn freezing(source: &mut Source, document: &Element) -> Result<Option
                 .count()
         }
         false => {
-            let state = source.live()?.state().map_err(of_daemon)?;
+            let state = source.live()?.view().map_err(of_daemon)?;
             state.members.iter().filter(|it| !it.is_remote()).count()
         }
     };
@@ -96,12 +95,6 @@ pub(super) fn obstacles(
     let mut found = Vec::new();
     if source.is_file() || source.is_partial() {
         return Ok(found);
-    }
-    if source.live()?.state().map_err(of_daemon)?.level() < Level::SEVEN {
-        found.push(Finding::failure(
-            "The lock manager needs feature level 7.",
-            "upgrade every node, and delete hold-feature-level if it is set; to see the level: systole cluster status",
-        ));
     }
     if !View::of_status(document, time::now_s())
         .summary
@@ -141,7 +134,7 @@ fn leaves_node_running(document: &Element, device: &str) -> Finding {
     let primitive = document.find_id(device);
     let template = primitive.and_then(|it| document.find_id(it.attr("template")?));
     let agent = template.or(primitive).and_then(|it| it.attr("type"));
-    match agent.is_some_and(crmd_core::lockspaces::cuts_storage) {
+    match agent.is_some_and(protocol::lockspaces::cuts_storage) {
         true => Finding::warning(
             format!("{device} leaves a node running, and its success releases that node's locks."),
             "see that the device covers this disk",

@@ -78,7 +78,7 @@ impl Password {
 
     /// Gives the password to all members that run. Any other member fetches it when it returns.
     pub(super) fn store(&self, source: &mut Source) -> Result<(), Failure> {
-        let members = source.live()?.view().map_err(of_daemon)?.into_members();
+        let members = source.live()?.view().map_err(of_daemon)?.members;
         let members = members.iter().filter(|it| it.is_here() && !it.is_remote());
         let (secret, content) = self.sealed();
         let request = KeepRequest {

@@ -224,7 +224,7 @@ pub(super) fn record_new(
             break;
         };
         let state = source.live()?.view().map_err(client::source::of_daemon)?;
-        let mut members = state.into_members().into_iter();
+        let mut members = state.members.into_iter();
         if let Some(member) =
             members.find(|it| it.addresses.iter().any(|own| is_same_server(&server, own)))
         {

@@ -3,7 +3,6 @@
 
 /// The names of a fault.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Names {
     /// The name in the reports of a lab.
     pub lab: &'static str,

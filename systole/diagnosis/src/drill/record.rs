@@ -7,7 +7,7 @@ pub use compat::{Line, periods, proved, withdrawn};
 use super::Placement;
 use crate::history::{self, Story};
 use client::{Failure, daemon::Daemon, source::Source, time};
-use crmd_core::record::Record;
+use protocol::record::Record;
 use recorder::{
     Deed,
     DrillStage::{Abandoned, Began, Failed, Interrupted, Passed},

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 /// What every report has. Each kind of drill adds fields of its own.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Report {
     /// The name of the drill.
     pub drill: String,
@@ -42,7 +41,6 @@ impl Report {
 
 /// One run of a drill. A lab measures fractions of a millisecond and a running cluster whole ones, and each is written so.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Run {
     downtime_per_resource_ms: BTreeMap<String, Number>,
     /// The longest that a probe went without an answer. A lab has no probes.

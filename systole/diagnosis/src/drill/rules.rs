@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// What a drill has observed.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Observed {
     /// The placement once the cluster had dealt with the fault.
     pub during: Placement,
@@ -22,7 +21,6 @@ pub struct Observed {
 
 /// How the observations depart from the forecast. A lack is a [`super::Place::lack`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Breaches<'d> {
     /// The resources that did not survive the fault, each with its lack.
     pub lost_during: BTreeMap<&'d str, &'static str>,

@@ -6,7 +6,7 @@ use crate::{
 };
 use cib::{Element, options::cluster};
 use client::source::Source;
-use crmd_core::view::{Alone, NodeView};
+use protocol::view::{Alone, NodeView};
 use scheduler::view::View;
 
 /// What happens to the quorum.

@@ -12,7 +12,7 @@ use crate::{
     view::{self, Lookup, in_service},
     waiting::{self, Waits},
 };
-use crmd_core::view::Awaited;
+use protocol::view::Awaited;
 use scheduler::base_name;
 use std::collections::BTreeSet;
 

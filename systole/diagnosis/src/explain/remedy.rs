@@ -18,7 +18,7 @@ use crate::what_if::{
     status::{NodeChange, TicketChange},
 };
 use client::nodes;
-use crmd_core::{electorate::Majority, generation::is_hold};
+use protocol::{electorate::Majority, holds::is_hold};
 
 /// The most proposals that are tried; each runs the scheduler.
 const MAX_TRIES: usize = 40;

@@ -2,9 +2,9 @@
 
 use crate::view::in_service::ended_s;
 use client::daemon::Daemon;
-use crmd_core::{
-    record::{Record, RecordKind},
-    v2::{History, Request, Response},
+use protocol::{
+    record::{History, Record, RecordKind},
+    request::{Request, Response},
 };
 use recorder::ledger::says_deleted;
 use scheduler::view::{ResourceIndex, View};

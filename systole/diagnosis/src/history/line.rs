@@ -2,8 +2,8 @@
 
 use crate::view;
 use client::time::lasting;
-use crmd_core::{confirmation::Confirmation, entry::Grade, record::RecordKind};
 use dashboard::model::{Tone, span};
+use protocol::{confirmation::Confirmation, fencing::Grade, record::RecordKind};
 use recorder::{
     Occurrence, What,
     event::{Fenced, Operation, Role},
@@ -87,7 +87,7 @@ fn decided(by: &str, changes: &[String], more: usize) -> String {
 }
 
 fn stalled(node: &str, ms: u64, allowed_ms: u64, by: &str) -> String {
-    let stall = crmd_core::view::Stall {
+    let stall = protocol::view::Stall {
         ms,
         allowed_ms,
         ..Default::default()

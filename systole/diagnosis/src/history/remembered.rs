@@ -4,10 +4,11 @@
 use super::configuration;
 use crate::view::{self, in_service::ended_s};
 use client::daemon::Daemon;
-use crmd_core::{
+use protocol::{
+    fencing::FenceRecord,
     pause::{PauseEvent, PauseEventKind},
     record::{Record, RecordKind},
-    v2::{FenceRecord, Request, Response},
+    request::{Request, Response},
 };
 use recorder::{
     Occurrence, What,
@@ -21,7 +22,7 @@ pub(super) fn by_cluster(daemon: &mut Daemon, may_know: bool) -> Vec<Occurrence>
     let mut history = history.flatten().unwrap_or_default();
     if history.fencing.is_empty()
         && let Ok(Response::FenceHistory(fencing)) =
-            daemon.request(&Request::fence_history(None), None)
+            daemon.request(&Request::FenceHistory { target: None }, None)
     {
         history.fencing = fencing;
     }

@@ -8,8 +8,8 @@ use client::{
     exit,
     source::{self, Source},
 };
-use crmd_core::{record::RecordKind, view::NodeView};
 use dashboard::model::{Author, Cause, Entry, Timeline, span};
+use protocol::{record::RecordKind, view::NodeView};
 use recorder::{
     ChangeAction, Deed, Occurrence, PlannedChange, Question, ReadError, Reply, What, causes,
     event::Role,
@@ -262,7 +262,7 @@ impl Story {
         gaps.extend(
             damaged.map(|file| format!("{file} is damaged; another node may have its events.")),
         );
-        let state = daemon.as_deref_mut().and_then(|daemon| daemon.state().ok());
+        let state = daemon.as_deref_mut().and_then(|daemon| daemon.view().ok());
         if query.until_ms == i64::MAX
             && gaps.is_empty()
             && !state.as_ref().is_some_and(|s| s.quorate)

@@ -55,7 +55,7 @@ pub(super) fn while_crmd_answers<T: Send + 'static>(
     let answers = || {
         // The work finds every other fault itself.
         if let Ok(Source::Live(mut daemon)) = Source::from_environment() {
-            let _ = daemon.state();
+            let _ = daemon.view();
         }
     };
     while_answered(work, answers, SILENCE).unwrap_or_else(|| {

@@ -3,7 +3,7 @@
 use super::problems::Problem;
 use crate::waiting::Waits;
 use cib::Element;
-use crmd_core::view::Awaited;
+use protocol::view::Awaited;
 use scheduler::{
     explain::{self, Explanation, Why},
     view::{ResourceIndex, View},

@@ -8,9 +8,9 @@ use crate::{
     view::in_service,
 };
 use cib::Element;
-use crmd_core::{
+use protocol::{
     copies::{Advice, State},
-    generation::is_hold,
+    holds::is_hold,
 };
 use scheduler::view::{NodeIndex, NodeKind, Role, View};
 use std::collections::BTreeSet;
@@ -153,7 +153,7 @@ fn of_advice(advice: &Advice) -> Problem {
 /// The services that get no primary until the node with the newest data runs them again. `settled`: the state once the cluster is idle.
 pub(super) fn awaited(cib: &Element, settled: &View, now_s: i64) -> impl Iterator<Item = Problem> {
     let is_explained = move |id: &str| {
-        let mut reports = crmd_core::copies::all(cib).filter(|(_, primitive, _)| *primitive == id);
+        let mut reports = protocol::copies::all(cib).filter(|(_, primitive, _)| *primitive == id);
         reports.any(|(.., report)| report.state == State::Waiting && report.problem.is_some())
     };
     let servers = redis::servers(cib, now_s).into_iter();

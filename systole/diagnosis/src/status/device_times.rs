@@ -1,13 +1,12 @@
 //! Whether the cluster knows how long its fence devices take. Two halves that lose each other depend on that.
 
 use super::problems::{Problem, problem};
-use crmd_core::{level::Level, view::NodeView};
+use protocol::view::NodeView;
 
 /// The note on voters that have not been fenced with the present devices, if there is an even number of voters.
 pub(super) fn unknown(live: &NodeView) -> Option<Problem> {
     let voters = || live.members.iter().filter(|m| m.votes);
-    let learns = live.feature_level >= Some(Level::TWO.number());
-    if !learns || !voters().count().is_multiple_of(2) || voters().any(|m| m.witness) {
+    if !voters().count().is_multiple_of(2) || voters().any(|m| m.witness) {
         return None;
     }
     let untimed = voters().filter(|m| m.fence_time_ms.is_none());
@@ -33,7 +32,7 @@ pub(super) fn unknown(live: &NodeView) -> Option<Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crmd_core::view::MemberView;
+    use protocol::view::MemberView;
 
     fn note(times_ms: &[Option<u64>]) -> Option<String> {
         let members = ["alpha", "beta", "gamma"].into_iter().zip(times_ms);
@@ -45,7 +44,6 @@ mod tests {
         });
         let live = NodeView {
             node: "alpha".to_owned(),
-            feature_level: Some(2),
             members: members.collect(),
             ..NodeView::default()
         };

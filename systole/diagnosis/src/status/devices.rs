@@ -4,9 +4,15 @@ use super::{Problem, fencing::Fencing, problem};
 use crate::reports;
 use cib::{Element, fencing::Action, marks::UNFENCEABLE};
 use client::{nodes, source::Source};
-use crmd_core::{confirmation::Confirmation, ids::NodeName, v2, view::NodeView};
 use proto::fencing::{
     CheckRequest, DevicesRequest, Lookout, MonitorRequest, fencing_client::FencingClient,
+};
+use protocol::{
+    confirmation::Confirmation,
+    fencing::{FenceRecord, LeftOff},
+    ids::NodeName,
+    request::{Request, Response},
+    view::NodeView,
 };
 use serde::Serialize;
 use std::{
@@ -101,7 +107,7 @@ pub(super) fn silence(nodes: &[&str]) -> Option<Problem> {
 /// The nodes that are still off because a fencing daemon, on any node, has failed to switch them on again.
 pub(super) fn left_off(source: &mut Source, live: &NodeView) -> Vec<Problem> {
     let reports = reports::ask(source).unwrap_or_default().left_off;
-    let is_current = |(node, failure): &(NodeName, v2::LeftOff)| {
+    let is_current = |(node, failure): &(NodeName, LeftOff)| {
         let mut members = live.members.iter();
         members.any(|m| m.node == *node && m.life == failure.life_number && !m.is_here())
     };
@@ -118,12 +124,12 @@ pub(super) fn left_off(source: &mut Source, live: &NodeView) -> Vec<Problem> {
 pub(super) fn rebooting(source: &mut Source, live: &NodeView, now_s: i64) -> Vec<String> {
     let off = Vec::from_iter(live.members.iter().filter(|m| m.state == "off"));
     let daemon = source.live().ok().filter(|_| !off.is_empty());
-    let (request, limit) = (v2::Request::fence_history(None), reports::LIMIT);
+    let (request, limit) = (Request::FenceHistory { target: None }, reports::LIMIT);
     let answer = daemon.and_then(|daemon| daemon.request(&request, Some(limit)).ok());
-    let Some(v2::Response::FenceHistory(records)) = answer else {
+    let Some(Response::FenceHistory(records)) = answer else {
         return Vec::new();
     };
-    let is_reboot = |record: &v2::FenceRecord| {
+    let is_reboot = |record: &FenceRecord| {
         let by_device = [Confirmation::VerifiedOff, Confirmation::ReportedByAgent];
         Action::of(&record.action) == Action::Reboot
             && record.proven.is_some_and(|how| by_device.contains(&how))

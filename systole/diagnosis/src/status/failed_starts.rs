@@ -7,7 +7,7 @@ use cib::{
     agents::{Agent, Capability},
 };
 use client::daemon::Daemon;
-use crmd_core::record::RecordKind;
+use protocol::record::RecordKind;
 use recorder::{Deed, Occurrence, What, ledger::says_deleted, search::Query};
 use scheduler::{base_name, view::View};
 use std::borrow::Cow;
@@ -181,7 +181,7 @@ pub(super) fn barred<'d>(cib: &'d Element, starts: &[FailedStart]) -> Cow<'d, El
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crmd_core::record::Record;
+    use protocol::record::Record;
     use recorder::event::{Failure, Operation, Role};
 
     fn event(by: &str, what: What) -> Occurrence {

@@ -16,10 +16,10 @@ use client::{
     source::{self, Source},
     time,
 };
-use crmd_core::{
+use protocol::{
     confirmation::Confirmation,
-    entry::Grade,
-    v2::{FenceRecord, Request, Response},
+    fencing::{FenceRecord, Grade},
+    request::{Request, Response},
     view::{FenceLoop, NodeView, PauseView, WIRING},
 };
 use scheduler::{
@@ -131,7 +131,7 @@ impl Fencing {
         let is_other = |n: &&Node| n.kind != NodeKind::Guest && n.name != own;
         let members = view.nodes.iter().filter(is_other);
         let members: Vec<String> = members.map(|n| n.name.clone()).collect();
-        let live = source.live().ok().and_then(|daemon| daemon.state().ok());
+        let live = source.live().ok().and_then(|daemon| daemon.view().ok());
         if self.enabled && !self.devices.is_empty() {
             let reach = Background::start(move || {
                 fencing::unfenceable(&Vec::from_iter(members.iter().map(String::as_str))).ok()
@@ -149,7 +149,7 @@ impl Fencing {
             self.watchdogs = watchdogs::relied_on(live);
             self.left_off = devices::left_off(source, live);
         }
-        let request = Request::fence_history(None);
+        let request = Request::FenceHistory { target: None };
         let live = source.live().ok();
         let answer = live.and_then(|daemon| daemon.request(&request, Some(ANSWER_LIMIT)).ok());
         if let Some(Response::FenceHistory(records)) = answer {
@@ -550,7 +550,7 @@ impl Now {
     /// # Errors
     /// It does not answer.
     pub fn look(source: &mut Source) -> Result<Self, Failure> {
-        let live = source.live()?.state().map_err(source::of_daemon)?;
+        let live = source.live()?.view().map_err(source::of_daemon)?;
         let cib = source.document()?;
         let mut view = View::of(&cib, time::now_s());
         super::mark_offline(&mut view, &live, &[]);
@@ -740,16 +740,17 @@ mod tests {
 
     #[test]
     fn a_persons_word_is_not_called_a_successful_reboot() {
-        let record = FenceRecord::from(crmd_core::entry::FenceRecord {
+        let record = FenceRecord {
             intent: "1".to_owned(),
             target: "beta".into(),
             action: "reboot".to_owned(),
             origin: "root/stonith_admin".to_owned(),
-            result: Some(Ok(crmd_core::entry::Grade::Human)),
+            result: Some(Ok(protocol::fencing::Grade::Human)),
             device: String::new(),
             by: None,
             at_s: 0,
-        });
+            proven: None,
+        };
         let fencing = Fencing {
             last: Some(Shot::of(&record, Some(&Element::new("cib")))),
             ..Fencing::default()

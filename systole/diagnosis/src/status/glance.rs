@@ -9,8 +9,8 @@ use crate::view::in_service;
 use crate::waiting::Waits;
 use cib::Element;
 use client::source::Source;
-use crmd_core::view::NodeView;
 use dashboard::model::{Node, Picture, Problem, Progress, Resource, Tone};
+use protocol::view::NodeView;
 use scheduler::{
     Reading,
     view::{Kind, ResourceIndex, View},

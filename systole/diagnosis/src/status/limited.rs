@@ -3,7 +3,7 @@
 use super::{Problem, problem};
 use cib::Element;
 use client::source::Source;
-use crmd_core::view::NodeView;
+use protocol::view::NodeView;
 use std::collections::BTreeSet;
 
 /// The document without the histories of hidden resources, which the scheduler would take for deleted ones.

@@ -10,7 +10,7 @@ use crate::{
     view::in_service,
 };
 use cib::{Element, marks};
-use crmd_core::what_if;
+use protocol::what_if;
 use scheduler::{
     Memory,
     view::{Node, NodeKind, Resource, Role, View},
@@ -64,7 +64,6 @@ pub(super) struct Victims {
 
 /// One consequence of the loss of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LossCost {
     /// The consequence in words.
     pub text: String,

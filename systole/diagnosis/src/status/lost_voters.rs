@@ -3,12 +3,10 @@
 use super::{Problem, problem};
 use cib::{
     Element,
-    options::cluster::{
-        HOLD_FEATURE_LEVEL, LAST_MAN_STANDING, LOST_VOTER_POLICY, NO_QUORUM_POLICY,
-    },
+    options::cluster::{LAST_MAN_STANDING, LOST_VOTER_POLICY, NO_QUORUM_POLICY},
 };
 use client::source::Source;
-use crmd_core::{electorate::Rules, view::NodeView};
+use protocol::{electorate::Rules, view::NodeView};
 use scheduler::{Options, view::View};
 
 /// Whether `last-man-standing` is false. `None` if the daemon cannot be asked.
@@ -19,16 +17,6 @@ pub fn has_plain_majority(source: &mut Source) -> Option<bool> {
 /// Which quorum the cluster has. `None` if the daemon cannot be asked.
 pub fn rules(source: &mut Source) -> Option<Rules> {
     Some(crate::reports::ask(source)?.rules)
-}
-
-/// Returns a phrase such as "once all nodes are upgraded", for advice about an option that needs a higher feature level. If `hold-feature-level`
-/// is on, the phrase adds that the user must end that hold, after which no downgrade is possible.
-pub(super) fn feature_level_precondition_text(options: &Options) -> String {
-    let (upgraded, name) = ("once all nodes are upgraded", HOLD_FEATURE_LEVEL.name);
-    match HOLD_FEATURE_LEVEL.is_on(options.values()) {
-        true => format!("{upgraded} and you have ended {name}, which closes the way back"),
-        false => upgraded.to_owned(),
-    }
 }
 
 /// The note on a cluster whose quorum shrinks although nobody has chosen that.
@@ -83,19 +71,6 @@ pub(super) fn waits_unasked(cib: &Element, live: &NodeView, now_s: i64) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn advice_that_needs_a_higher_level_names_the_hold() {
-        let names_hold = |value: &str| {
-            let xml = format!(
-                r#"<cib><configuration><crm_config><cluster_property_set id="s"><nvpair id="h" name="hold-feature-level" value="{value}"/>
-                </cluster_property_set></crm_config></configuration></cib>"#
-            );
-            feature_level_precondition_text(&Options::of(&Element::parse(&xml).unwrap(), 0))
-                .contains("hold-feature-level")
-        };
-        assert_eq!(["true", "false"].map(names_hold), [true, false]);
-    }
 
     #[test]
     fn only_a_cluster_that_was_not_asked_is_told_of_the_plain_majority() {

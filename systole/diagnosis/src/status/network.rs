@@ -3,7 +3,7 @@
 use super::votes::full_members;
 use crate::status::problems::{Problem, problem};
 use client::{source::Source, time::lasting};
-use crmd_core::{
+use protocol::{
     electorate::Majority,
     view::{ADDRESSES_WAIT, MemberView, NodeView},
 };

@@ -4,7 +4,7 @@
 
 use super::{Fencing, Problem, lost_voters, network, problem, votes::full_members};
 use client::time::lasting;
-use crmd_core::{
+use protocol::{
     electorate::Rules,
     view::{Alone, MemberView, NodeView},
 };

@@ -6,7 +6,7 @@ use super::{
 };
 use cib::Element;
 use client::time::lasting;
-use crmd_core::view::PauseView;
+use protocol::view::PauseView;
 use scheduler::view::View;
 use stonithd_core::Registry;
 

@@ -1,7 +1,7 @@
 //! Fencing that a pause holds back: whom its end will hit, why, and the harmless way to prevent it.
 
 use super::problems::{Problem, problem};
-use crmd_core::view::PauseView;
+use protocol::view::PauseView;
 use scheduler::view::{NodeKind, View};
 use serde::Serialize;
 

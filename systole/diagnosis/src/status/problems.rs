@@ -8,7 +8,7 @@ use cib::{
     Element,
     options::{self, cluster, node, resource},
 };
-use crmd_core::{
+use protocol::{
     electorate::Majority,
     view::{Alone, Concern},
 };

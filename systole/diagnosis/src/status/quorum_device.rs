@@ -1,7 +1,7 @@
 //! The note on a quorum device in `corosync.conf`, whose vote people count on.
 
 use super::{Problem, problems::problem};
-use crmd_core::view::MemberView;
+use protocol::view::MemberView;
 use transport::corosync::syntax;
 
 /// Says if the text of a `corosync.conf` has a device, and no witness has taken its place.

@@ -3,7 +3,7 @@
 use super::{FailedStart, Problem, boot, failed_starts, problems::problem, quorum_device};
 use crate::{drill::record, history, triggers};
 use client::daemon::Daemon;
-use crmd_core::record::Record;
+use protocol::record::Record;
 use scheduler::view::View;
 use transport::corosync::Files;
 
@@ -29,7 +29,7 @@ impl Recorded {
         let conf = files
             .as_ref()
             .and_then(|it| cib::store::read_text(it.conf()).ok());
-        notes.extend(conf.and_then(|it| quorum_device::note(&it, &daemon.state().ok()?.members)));
+        notes.extend(conf.and_then(|it| quorum_device::note(&it, &daemon.view().ok()?.members)));
         let key = files.and_then(|files| files.exposed_key());
         notes.extend(key.map(|(what, next)| {
             problem(

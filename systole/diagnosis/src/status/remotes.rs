@@ -1,7 +1,7 @@
 //! What the status says about remote and guest nodes, and on one that reaches no member.
 
 use super::problems::{Problem, problem};
-use crmd_core::view::NodeView;
+use protocol::view::NodeView;
 use scheduler::view::{NodeKind, View};
 
 /// Says which nodes are no members.

@@ -18,7 +18,7 @@ use crate::{
     waiting::Waits,
 };
 use cib::Element;
-use crmd_core::record::Record;
+use protocol::record::Record;
 use scheduler::{
     explain::{self, Explanation},
     view::{Failure, Node, NodeIndex, Resource, ResourceIndex, Role, View},

@@ -4,7 +4,7 @@
 //! coordinator. It may also have missed changes that the others have made without it.
 
 use super::{Problem, problem};
-use crmd_core::view::NodeView;
+use protocol::view::NodeView;
 
 /// The warning that this node's answers may lack an acknowledged change. Read the view before the document.
 pub fn may_lack_changes(live: &NodeView) -> Option<Problem> {

@@ -8,9 +8,8 @@ use cib::{
         TAKEOVER_WITHOUT_FENCING,
     },
 };
-use crmd_core::{
+use protocol::{
     electorate::Rules,
-    level::Level,
     unfenced::{Choice, Stakes, Terms, Times},
     view::NodeView,
     what_if,
@@ -28,7 +27,6 @@ const LEAST_FOR_STOPS_MS: u64 = 5_000;
 
 /// What happens to the services of a node that loses its power.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Forecast {
     /// The seconds until another node serves; `None`: none will.
     pub after_s: Option<u64>,
@@ -88,12 +86,7 @@ pub fn of_cluster(
         stops_ms: rules.stops_ms(),
         options,
     };
-    let mut forecast = scene.forecast();
-    if live.level() < Level::SIX && forecast.next.contains("-n takeover-") {
-        let when = super::lost_voters::feature_level_precondition_text(&scene.options);
-        forecast.next = format!("{when}, {}", forecast.next);
-    }
-    Some(forecast)
+    Some(scene.forecast())
 }
 
 /// Returns the forecast for a new cluster with default settings, given the document in which its resources run.

@@ -1,6 +1,6 @@
 use super::*;
-use crmd_core::view::MemberView;
 use expect_test::expect;
+use protocol::view::MemberView;
 
 const CLUSTER: &str = r#"<cib have-quorum="1" dc-uuid="1"><configuration>
     <crm_config/><nodes><node id="1" uname="alpha"/><node id="2" uname="beta"/></nodes>
@@ -898,7 +898,7 @@ fn a_node_whose_device_is_barred_cannot_be_lost() {
     let text = shown_by_alpha(|_| ());
     assert!(text.contains("any one node can be lost"), "{text}");
     let text = shown_by_alpha(|live| {
-        live.concerns.push(crmd_core::view::Concern {
+        live.concerns.push(protocol::view::Concern {
             node: "beta".into(),
             barred_device: Some("power".to_owned()),
             ..Default::default()
@@ -911,7 +911,7 @@ fn a_node_whose_device_is_barred_cannot_be_lost() {
 fn nothing_is_wrong_never_stands_beside_a_concern() {
     let cib = Element::parse(r#"<cib have-quorum="1" dc-uuid="1"><configuration><crm_config/><nodes/><resources/></configuration><status/></cib>"#).unwrap();
     let shown = |is_hidden: Option<bool>| {
-        let concern = is_hidden.map(|is_hidden| crmd_core::view::Concern {
+        let concern = is_hidden.map(|is_hidden| protocol::view::Concern {
             what: "Nothing gets committed".to_owned(),
             next: "check the network".to_owned(),
             is_hidden,

@@ -5,7 +5,7 @@ use super::{
     lost_voters,
     network::{self, Cut},
 };
-use crmd_core::{
+use protocol::{
     electorate::{Absence, Electorate, Majority, Outcome, Rules},
     view::{MemberView, NodeView},
 };
@@ -293,7 +293,7 @@ mod tests {
         };
         let told = |keeps_votes: Option<&str>| {
             let own = |name: &str, value: &str| ("alpha".into(), name.to_owned(), value.to_owned());
-            let mut attributes = vec![own(crmd_core::view::PLAIN_MAJORITY, "true")];
+            let mut attributes = vec![own(protocol::view::PLAIN_MAJORITY, "true")];
             attributes.extend(keeps_votes.map(|value| own("systole-keeps-votes", value)));
             let rules = Rules::told_by("alpha", &attributes);
             Votes::of(&View::default(), Some(&live), rules, true)

@@ -2,7 +2,7 @@
 
 use super::problems::{Problem, problem};
 use cib::{Element, options::cluster::FENCING_WATCHDOG_TIMEOUT};
-use crmd_core::view::{MemberView, NodeView};
+use protocol::view::{MemberView, NodeView};
 
 /// The nodes that count as reset after a while if they are lost.
 pub fn relied_on(live: &NodeView) -> Vec<String> {

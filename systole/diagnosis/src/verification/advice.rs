@@ -19,7 +19,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A piece of advice, and how seriously to take it.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Advice {
     /// What was found.
     pub problem: Problem,

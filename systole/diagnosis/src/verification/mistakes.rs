@@ -11,7 +11,7 @@ pub fn find(document: &Element) -> Vec<String> {
     };
     let mut found = Vec::new();
     fencing(&options(document), configuration, &mut found);
-    let unsupported = crmd_core::unsupported::find(configuration);
+    let unsupported = protocol::unsupported::find(configuration);
     found.extend(unsupported.iter().map(ToString::to_string));
     for element in configuration.descendants() {
         match element.name() {

@@ -12,7 +12,7 @@ use crate::{
     wait::wait_for,
 };
 use clap::Args;
-use crmd_core::v2::Request;
+use protocol::request::Request;
 use std::{fs, os::unix::fs::MetadataExt as _, path::Path, thread::sleep, time::Duration};
 
 #[derive(Args)]
@@ -154,11 +154,11 @@ impl<'c> Ageing<'c> {
     fn set_attributes(&self, count: u32) -> Result<(), LabError> {
         let client = self.cluster.client(&self.other)?;
         (0..count).try_for_each(|number| {
-            let request = Request::attribute(
-                self.other.as_str().into(),
-                VICTIM.to_owned(),
-                Some(number.to_string()),
-            );
+            let request = Request::Attribute {
+                node: self.other.as_str().into(),
+                name: VICTIM.to_owned(),
+                value: Some(number.to_string()),
+            };
             client.call(&request, LIMIT).map(drop)
         })
     }

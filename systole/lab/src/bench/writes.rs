@@ -7,11 +7,8 @@ use crate::{
     error::{LabError, While},
 };
 use clap::Args;
-use crmd_core::{
-    request::CibChange,
-    v2::{Request, Response},
-};
 use proto::local::{CallRequest, local_client::LocalClient};
+use protocol::request::{CibChange, Request, Response};
 use rustix::fs::statfs;
 use std::{
     path::PathBuf,

@@ -2,7 +2,7 @@
 
 use super::{Baseline, EFFECT_LIMIT, report::Run};
 use crate::{clock::Moment, error::LabError, wait::wait_for};
-use crmd_core::v2::Request;
+use protocol::request::Request;
 use std::{
     thread,
     time::{Duration, Instant},
@@ -64,11 +64,11 @@ fn watch(before: &Baseline<'_>) -> Result<(f64, Vec<String>), LabError> {
     let mut value = 0;
     while Instant::now() < end {
         value += 1;
-        let request = Request::attribute(
-            before.node.as_str().into(),
-            ATTRIBUTE.into(),
-            Some(value.to_string()),
-        );
+        let request = Request::Attribute {
+            node: before.node.as_str().into(),
+            name: ATTRIBUTE.into(),
+            value: Some(value.to_string()),
+        };
         let asked = Instant::now();
         client.call(&request, EFFECT_LIMIT)?;
         longest = longest.max(asked.elapsed());

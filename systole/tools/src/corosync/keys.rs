@@ -4,7 +4,7 @@
 use super::{Cluster, tell};
 use clap::Parser;
 use client::exit;
-use crmd_core::view::MemberView;
+use protocol::view::MemberView;
 use std::{ffi::OsString, process::ExitCode};
 
 /// Shows the keys that Corosync would have in its map.

@@ -2,7 +2,7 @@
 
 use super::{Cluster, Links};
 use client::daemon::Daemon;
-use crmd_core::{
+use protocol::{
     ids::NodeName,
     view::{MemberView, NodeView},
 };

@@ -1,10 +1,10 @@
 //! Reads from a running cluster what its document does not contain.
 
 use cib::Element;
-use crmd_core::{
-    request::RefusalKind,
-    v2::FenceRecord,
-    v2::{NodeView, Request, Response},
+use protocol::{
+    fencing::FenceRecord,
+    request::{RefusalKind, Request, Response},
+    view::NodeView,
 };
 use scheduler::view::{Node, NodeKind, View};
 
@@ -30,10 +30,10 @@ pub(super) fn read(
     let summary = &mut view.summary;
     summary
         .stack
-        .get_or_insert_with(|| crmd_core::software::STACK.to_owned());
+        .get_or_insert_with(|| protocol::software::STACK.to_owned());
     summary
         .dc_version
-        .get_or_insert_with(|| crmd_core::software::DC_VERSION.to_owned());
+        .get_or_insert_with(|| protocol::software::DC_VERSION.to_owned());
     summary.quorate = state.quorate;
     if let Some(name) = &state.coordinator {
         summary.dc = view.nodes.find(|n| n.name.as_str() == &**name);
@@ -93,7 +93,7 @@ fn fencing(daemon: &mut Daemon, wanted: &Wanted) -> Result<Vec<Fencing>, DaemonE
     if !agent_wants_fencing && !sections.iter().any(|s| wanted.show.sections.has(*s)) {
         return Ok(Vec::new());
     }
-    let answer = match daemon.request(&Request::fence_history(None), None) {
+    let answer = match daemon.request(&Request::FenceHistory { target: None }, None) {
         // A remote node that reaches no member says so, and shows what it has.
         Err(DaemonError::Refused(it)) if it.kind == RefusalKind::NoQuorum => return Ok(Vec::new()),
         answer => answer?,
@@ -156,17 +156,16 @@ mod tests {
 
     #[test]
     fn who_asked_is_not_what_did_it() {
-        let record = |origin: &str| {
-            FenceRecord::from(crmd_core::entry::FenceRecord {
-                intent: "1".to_owned(),
-                target: "beta".into(),
-                action: "off".to_owned(),
-                origin: origin.to_owned(),
-                result: None,
-                device: "power".to_owned(),
-                by: Some("gamma".into()),
-                at_s: 0,
-            })
+        let record = |origin: &str| FenceRecord {
+            intent: "1".to_owned(),
+            target: "beta".into(),
+            action: "off".to_owned(),
+            origin: origin.to_owned(),
+            result: None,
+            device: "power".to_owned(),
+            by: Some("gamma".into()),
+            at_s: 0,
+            proven: None,
         };
         let asked = event(record("stonith_admin.12@alpha (user 0): it smokes"));
         assert_eq!(

@@ -14,15 +14,12 @@ use client::{
     resources::{self, Definition},
     source::{self, Source},
 };
-use crmd_core::{
-    request::{Refusal, RefusalKind},
-    v2::Request,
-};
 use diagnosis::{view, waiting};
 use nix::sys::{
     signal::{SigSet, Signal},
     signalfd::{SfdFlags, SignalFd},
 };
+use protocol::request::{Refusal, RefusalKind, Request};
 use scheduler::view::{Kind, Resource, ResourceIndex};
 use std::time::{Duration, Instant};
 
@@ -119,8 +116,11 @@ pub(super) fn clean(
     }
     let limit = limit(arguments)?;
     for resource in meant {
-        let request =
-            Request::cleanup(resource, node.as_deref().map(Into::into), arguments.cleanup);
+        let request = Request::Cleanup {
+            resource,
+            node: node.as_deref().map(Into::into),
+            failed_only: arguments.cleanup,
+        };
         let answer = source.live()?.request(&request, limit);
         answer.map_err(source::of_daemon)?;
     }

@@ -3,9 +3,12 @@
 use crate::crm_mon::asked_by;
 use cib::{Element, fencing::Action};
 use client::output::{Output, list, text_element};
-use crmd_core::{confirmation::Confirmation, entry::Grade, v2::FenceRecord};
 use jiff::{Timestamp, tz::TimeZone};
 use proto::fencing::{Device, FenceReply, HistoryEntry};
+use protocol::{
+    confirmation::Confirmation,
+    fencing::{FenceRecord, Grade},
+};
 use std::{collections::BTreeMap, fmt::Write};
 
 /// The result of a command.
@@ -465,7 +468,8 @@ mod tests {
 
     #[test]
     fn who_boots_by_itself_was_not_fenced() {
-        let record = |grade| crmd_core::entry::FenceRecord {
+        let record = |grade| FenceRecord {
+            proven: None,
             intent: "i".to_owned(),
             target: "n2".into(),
             action: "confirm".to_owned(),

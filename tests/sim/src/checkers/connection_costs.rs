@@ -1,7 +1,7 @@
 //! Checks that the loss of the member that runs a connection neither stops anything on the remote node nor gets it fenced.
 
 use super::{ActualEvent, Checker};
-use crmd_core::ids::NodeName;
+use protocol::ids::NodeName;
 
 /// The remote node whose connection has been lost.
 #[derive(Clone, Debug, Default)]

@@ -2,7 +2,7 @@
 //! must be rewritten when it has become long.
 
 use super::{ActualEvent, Checker};
-use crmd_core::ids::NodeName;
+use protocol::ids::NodeName;
 use std::collections::BTreeMap;
 
 /// Tolerated difference in bytes: a coordinator keeps a decision, and operation histories vary.

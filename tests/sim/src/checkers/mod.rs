@@ -237,7 +237,7 @@ mod testing {
         facts.try_for_each(|(at, event)| checker.see(at as u64, event))
     }
 
-    pub(super) fn place(node: &str, life: u64) -> (crmd_core::ids::NodeName, u64) {
+    pub(super) fn place(node: &str, life: u64) -> (protocol::ids::NodeName, u64) {
         (node.into(), life)
     }
 

@@ -1,7 +1,7 @@
 //! Checks that in each term only one node's orders are obeyed, and that no executor obeys an older term after a newer one.
 
 use super::{ActualEvent, Checker};
-use crmd_core::ids::{Life, NodeName, Term};
+use protocol::ids::{Life, NodeName, Term};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default)]

@@ -1,10 +1,8 @@
 //! Checks that no two leaders of one generation commit different entries at the same place of the log.
 
 use super::{ActualEvent, Checker};
-use crmd_core::{
-    generation,
-    ids::{Index, Term},
-};
+use crmd_core::generation;
+use protocol::ids::{Index, Term};
 use std::collections::BTreeMap;
 
 /// The term of each committed entry, by its generation and index.

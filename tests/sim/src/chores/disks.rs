@@ -12,10 +12,9 @@ use crate::{
 };
 use crmd_core::{
     generation::{self, is_foreign},
-    ids::Life,
-    sides::Memory,
     state::Replicated,
 };
+use protocol::{ids::Life, sides::Memory};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The cluster's files on a machine at one moment.

@@ -1,7 +1,7 @@
 //! Renews the key of a member in the stages of `systole cluster renew-keys`, which runs on that member.
 
 use crate::{certificates::has_removals, world::World};
-use crmd_core::{entry::Keys, v2::Request};
+use protocol::{member::Keys, request::Request};
 
 /// How long the tool waits for the running members to learn of a stage.
 const LEARNS_MS: u64 = 10_000;
@@ -48,7 +48,11 @@ impl World<'_> {
         to: &Keys,
     ) -> Option<()> {
         let name = self.hosts[node].name.clone();
-        let request = Request::change_keys(name.clone(), from.clone(), to.clone());
+        let request = Request::ChangeKeys {
+            node: name.clone(),
+            from: from.clone(),
+            to: to.clone(),
+        };
         self.call(node, request)?;
         self.until(LEARNS_MS, |world| {
             running.iter().all(|n| {

@@ -7,10 +7,9 @@ use crate::{
     host::{Power, Standing},
     world::World,
 };
-use crmd_core::{
-    entry::Member,
-    request::RefusalKind,
-    v2::{Request, Response},
+use protocol::{
+    member::Member,
+    request::{RefusalKind, Request, Response},
 };
 use std::sync::Arc;
 
@@ -68,16 +67,16 @@ impl World<'_> {
         };
         let digest = format!("token-{number}{mark}");
         let (old, key) = (&self.hosts[node].member, format!("key-{digest}"));
-        let join = Request::join(
-            digest.clone(),
-            key.clone(),
-            old.node.clone(),
-            old.addresses.clone(),
-            old.ports,
-            self.universe.is_witness(node),
-        );
+        let join = Request::Join {
+            digest: digest.clone(),
+            key: key.clone(),
+            node: old.node.clone(),
+            addresses: old.addresses.clone(),
+            ports: old.ports,
+            witness: self.universe.is_witness(node),
+        };
         let valid_s = 3_600;
-        (key, [Request::make_token(digest, valid_s), join])
+        (key, [Request::MakeToken { digest, valid_s }, join])
     }
 
     /// Gives a machine the identity under which it has joined.
@@ -95,7 +94,12 @@ impl World<'_> {
     }
 
     pub(super) fn depart(&mut self, node: usize) -> Option<()> {
-        self.call(node, Request::depart(self.hosts[node].name.clone()))?;
+        self.call(
+            node,
+            Request::Depart {
+                node: self.hosts[node].name.clone(),
+            },
+        )?;
         self.hosts[node].away = true;
         self.ask_to_leave(node);
         Some(())
@@ -107,7 +111,7 @@ impl World<'_> {
             return None;
         }
         let name = self.hosts[node].name.clone();
-        let done = self.call_about(node, via, Request::remove_member(name));
+        let done = self.call_about(node, via, Request::RemoveMember { node: name });
         let is_refused =
             matches!(&self.answer, Some(Response::Refused(r)) if r.kind == RefusalKind::Other);
         if !is_refused && self.hosts[node].is_member() {
@@ -161,7 +165,7 @@ impl World<'_> {
         let place = self.hosts[off].place();
         let (target, origin) = (place.0.clone(), "root/sim".to_owned());
         self.tell(ActualEvent::ProvenDown(place));
-        self.call(via, Request::confirm_down(target, origin))
+        self.call(via, Request::ConfirmDown { target, origin })
     }
 
     /// Switches the members on, and the other machines off.
@@ -284,7 +288,7 @@ impl World<'_> {
             return None;
         }
         let origin = "root/sim".to_owned();
-        let answer = self.call(via, Request::take_over(origin))?;
+        let answer = self.call(via, Request::TakeOver { origin })?;
         *self.statistics.chores.entry("takeover").or_default() += 1;
         Some(answer)
     }

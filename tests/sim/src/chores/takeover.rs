@@ -9,7 +9,7 @@ use crate::{
     host::{Power, Standing},
     world::World,
 };
-use crmd_core::{v2::Request, view::TakeoverView};
+use protocol::{request::Request, view::TakeoverView};
 
 /// The time in which a booted node would have fenced and started, if nothing held it back.
 const WATCH_MS: u64 = 45_000;
@@ -32,8 +32,13 @@ impl World<'_> {
             self.give_up_disk(gone);
             (self.hosts[gone].standing, self.hosts[gone].is_taken_over) = (Standing::Removed, true);
         }
-        self.call(node, Request::take_over("root/sim".to_owned()))
-            .map(drop)
+        self.call(
+            node,
+            Request::TakeOver {
+                origin: "root/sim".to_owned(),
+            },
+        )
+        .map(drop)
     }
 
     /// Tries on a removed node to change the cluster, and to get rid of the survivor. None of that may succeed.
@@ -42,11 +47,22 @@ impl World<'_> {
         let (who, digest) = ("root/sim".to_owned(), format!("token-{}", self.fresh()));
         for request in [
             option("no-quorum-policy", "ignore"),
-            Request::make_token(digest, 3_600),
-            Request::fence(survivor.clone(), "off".to_owned(), 10_000, who.clone()),
-            Request::confirm_down(survivor.clone(), who.clone()),
-            Request::remove_member(survivor),
-            Request::take_over(who),
+            Request::MakeToken {
+                digest,
+                valid_s: 3_600,
+            },
+            Request::Fence {
+                target: survivor.clone(),
+                action: "off".to_owned(),
+                timeout_ms: 10_000,
+                origin: who.clone(),
+            },
+            Request::ConfirmDown {
+                target: survivor.clone(),
+                origin: who.clone(),
+            },
+            Request::RemoveMember { node: survivor },
+            Request::TakeOver { origin: who },
         ] {
             if self.call(node, request.clone()).is_some() {
                 self.violation.get_or_insert(Violation {

@@ -16,7 +16,7 @@ use crate::{
     wanted::{Resource, section},
     world::{Event, World},
 };
-use crmd_core::v2::Request;
+use protocol::request::Request;
 
 /// The longest pause between two random faults or administrative actions. It is long enough that the majority sometimes finishes waiting for a
 /// lost node, and takes over its services, within one pause.

@@ -8,10 +8,10 @@ use crate::{
     world::{Event, World},
 };
 use crmd_core::{
-    entry::{Grade, SbdDaemon},
-    input::FenceOutcome,
-    v2::Input,
+    entry::SbdDaemon,
+    input::{FenceOutcome, Input},
 };
+use protocol::fencing::Grade;
 
 const MESSAGE_WAIT_MS: u64 = 4_000;
 
@@ -126,7 +126,10 @@ impl World<'_> {
             by: self.hosts[shot.by].name.clone(),
             tried: String::new(),
         };
-        let input = Input::fence_done(shot.order.intent.clone(), outcome);
+        let input = Input::FenceDone {
+            intent: shot.order.intent.clone(),
+            outcome,
+        };
         self.after(
             after_ms,
             Event::ForDaemon {

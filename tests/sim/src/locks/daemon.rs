@@ -2,16 +2,16 @@
 
 use super::{Happening, Machine, kernel::Bytes};
 use crate::world::World;
-use crmd_core::{
-    ids::NodeName,
-    input::ClientId,
-    lockspaces::{Serial, View},
-    v2::{Input, Request},
-};
+use crmd_core::input::{ClientId, Input};
 use dlm_core::{
     driver::{Driver, Step},
     health::{Connections, Health},
     plocks::{self, Effect, Message, Plocks, Record},
+};
+use protocol::{
+    ids::NodeName,
+    lockspaces::{Serial, View},
+    request::Request,
 };
 
 const LOOK_MS: u64 = 1_000;
@@ -239,14 +239,20 @@ impl World<'_> {
         self.hang_up_on_crmd(node, last);
         self.input(
             node,
-            Input::client(client, Request::lockspaces(Some(report), seen)),
+            Input::Client {
+                client,
+                request: Request::Lockspaces {
+                    report: Some(report),
+                    seen,
+                },
+            },
         );
         Some(())
     }
 
     fn hang_up_on_crmd(&mut self, node: usize, call: Option<(ClientId, u64, Serial)>) {
         if let Some((client, epoch, _)) = call {
-            let input = Input::client_gone(client);
+            let input = Input::ClientGone { client };
             self.after(0, crate::world::Event::ForDaemon { node, epoch, input });
         }
     }

@@ -2,11 +2,11 @@
 
 use super::SPACES;
 use crate::actual_events::{Mount, OfLocks};
-use crmd_core::lockspaces::NodeId;
 use dlm_core::{
     driver::{self, Shown, Step},
     plocks::REQUEST_BYTES,
 };
+use protocol::lockspaces::NodeId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub(super) type Bytes = [u8; REQUEST_BYTES];

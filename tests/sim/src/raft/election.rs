@@ -5,10 +5,10 @@ use super::{
     store::{Config, Payload},
 };
 use crmd_core::{
+    command::Takeover,
     generation::{self, Founding},
-    ids::{Index, RaftId, Term},
-    v2::Takeover,
 };
+use protocol::ids::{Index, RaftId, Term};
 use std::sync::Arc;
 
 impl Raft {

@@ -4,7 +4,7 @@ use super::{
     ELECTION_MS, HEARTBEAT_MS, Leading, Output, Raft, Role, Wire,
     store::{Config, Payload},
 };
-use crmd_core::ids::{Index, RaftId, Term};
+use protocol::ids::{Index, RaftId, Term};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Highest number of entries in one message.

@@ -15,10 +15,10 @@ pub(crate) use store::{Config, Payload, Record, Snapshot, Store};
 
 use crate::rng::Rng;
 use crmd_core::{
-    command::ProposalId,
-    ids::{Index, RaftId, Term},
-    v2::{Entry, Takeover},
+    command::{ProposalId, Takeover},
+    entry::Entry,
 };
+use protocol::ids::{Index, RaftId, Term};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,

@@ -1,10 +1,7 @@
 //! Raft's data on disk: term, vote, entries, and the snapshot that replaces the oldest of them.
 
-use crmd_core::{
-    ids::{Index, RaftId, Term},
-    state::Replicated,
-    v2::Entry,
-};
+use crmd_core::{entry::Entry, state::Replicated};
+use protocol::ids::{Index, RaftId, Term};
 use std::{collections::BTreeSet, ops::RangeInclusive, sync::Arc};
 
 /// The voters and learners.

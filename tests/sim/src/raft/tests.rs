@@ -3,10 +3,8 @@
 
 use super::{Config, Output, Payload, Raft, Store, Wire};
 use crate::rng::Rng;
-use crmd_core::{
-    ids::{Index, RaftId},
-    v2::Entry,
-};
+use crmd_core::entry::Entry;
+use protocol::ids::{Index, RaftId};
 use std::collections::BTreeMap;
 
 struct Cluster {
@@ -126,7 +124,7 @@ impl Cluster {
 
 fn named(id: u64) -> Entry {
     let node = id.to_string().as_str().into();
-    Entry::member_removed(node)
+    Entry::MemberRemoved { node }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::{
     host::{Power, Standing},
     world::World,
 };
-use crmd_core::{command::AgentAction, v2::Response};
+use protocol::{action::AgentAction, request::Response};
 
 /// The pause between two invitations.
 const INVITES_AGAIN_MS: u64 = 1_000;

@@ -5,10 +5,8 @@ use crate::{
     host::{Host, Power},
     world::World,
 };
-use crmd_core::{
-    entry::{Grade, Member},
-    v2::{Command, Entry},
-};
+use crmd_core::{command::Command, entry::Entry};
+use protocol::{fencing::Grade, member::Member};
 
 impl Host {
     /// Writes the members into the settings of a remote node that has joined.

@@ -9,7 +9,7 @@ use crate::{
     wanted::{ADDRESSES, Kind},
     world::{Event, World},
 };
-use crmd_core::v2::Request;
+use protocol::request::Request;
 
 /// How long a remote node is watched after the member with its connection has lost its power.
 const WATCHED_MS: u64 = 25_000;

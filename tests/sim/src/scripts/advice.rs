@@ -2,10 +2,7 @@
 
 use super::play::{Play, ticket};
 use crate::{admin::offered_lifts, configuration::change, host::Power, world::World};
-use crmd_core::{
-    generation::STALE_DATA,
-    view::{Alone, NodeView},
-};
+use protocol::view::{Alone, NodeView, STALE_DATA};
 
 impl World<'_> {
     /// Returns what the status shows on each member whose daemon runs.

@@ -18,7 +18,7 @@ use crate::{
     wanted::{Keeping, Kind, Resource},
     world::{Schedule, World},
 };
-use crmd_core::v2::Request;
+use protocol::request::Request;
 
 /// The ordinary service.
 const SERVICE: &str = "web";

@@ -6,7 +6,7 @@ use crate::{
     configuration::{START, Start, change},
     wanted::{Kind, Resource},
 };
-use crmd_core::{ids::NodeName, v2::Request};
+use protocol::{ids::NodeName, request::Request};
 
 /// The timeout of a slow resource's operations, in seconds.
 pub(crate) const TIMEOUT_S: u64 = 180;

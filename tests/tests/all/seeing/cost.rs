@@ -1,8 +1,8 @@
 //! What the recorder costs under load, and whether it keeps everything when a node dies.
 
 use super::{Lab, others};
-use crmd_core::request::{CibChange, Request, Response};
 use proto::local::{CallRequest, local_client::LocalClient};
+use protocol::request::{CibChange, Request, Response};
 use std::{collections::BTreeSet, thread, time::Duration};
 use tests::cluster::NODES;
 

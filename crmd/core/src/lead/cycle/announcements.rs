@@ -130,7 +130,7 @@ impl Announcements {
         stopping: &[(String, String)],
         are_kin: impl Fn(&str, &str) -> bool,
     ) -> Vec<Unfinished> {
-        // A coordinator of release 0.5.0 tells nobody what it owes.
+        // An earlier coordinator may have been lost before it could publish what it owes.
         for it in unfinished.iter().filter(|it| it.source == Source::Foreign) {
             let (work, resource) = (&it.work, it.work.resource.as_deref().unwrap_or_default());
             if NOTIFIED.contains(&&*work.operation) && is_cloned(cib, base_name(resource)) {

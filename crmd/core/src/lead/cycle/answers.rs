@@ -3,12 +3,11 @@
 use crate::{
     broken::{self, Breakage},
     command::Severity,
-    ids::{NodeName, Term},
     lead::Lead,
-    message::{NodeStatus, PeerIdentity},
+    message::{Message, NodeStatus, PeerIdentity},
     status::StatusUpdate,
-    v2::Message,
 };
+use protocol::ids::{NodeName, Term};
 
 impl Lead<'_> {
     pub(in crate::lead) fn ask_due(&mut self) {

@@ -8,16 +8,17 @@ use super::unfinished;
 use crate::{
     attributes::Attribute,
     broken::{self, Breakage, Omission},
-    command::{Progress, RunId, Series, Severity},
-    document::{self, Standing},
-    history,
-    ids::NodeName,
+    command::{Command, Progress, RunId, Series, Severity},
+    document, history,
     lead::{Lead, holds},
     member::cycle::remotes,
     membership::Event,
-    v2::Command,
 };
 use cib::{Element, options::cluster};
+use protocol::{
+    ids::NodeName,
+    standing::{self, Standing},
+};
 use scheduler::{Decision, News, graph::Action};
 
 impl Lead<'_> {
@@ -144,10 +145,10 @@ impl Lead<'_> {
                 .facts
                 .fence_loops()
                 .all_loop(&self.local.facts.roster(), &standings);
-        let is_needed = document::has_unfencing(&cib)
+        let is_needed = standing::has_unfencing(&cib)
             || remotes::any_is_unaccounted(self.local.facts.remotes());
         let mut cib = match is_futile && !is_needed {
-            true => document::without_fencing(cib),
+            true => standing::without_fencing(cib),
             false => cib,
         };
         let stranded = self.c.planner.stranded(&|action| self.may_begin(action));

@@ -2,21 +2,22 @@
 
 use crate::{
     attributes::NOTIFYING,
-    cause::THE_CLUSTER,
-    command::{AgentAction, NO_RESULT, Severity},
-    document::Standing,
+    command::{NO_RESULT, Severity},
     executor::{FAIL_OFFSET, LOCK, REPLICA_STOP, start_delay_ms},
     history,
-    ids::{NodeName, Stamp, Term},
     journal::JournalRecord,
     lead::Lead,
-    message::OrderKind,
-    request::{PRIVATE, UTILIZATION},
-    transition::{agent_action, fail_offset},
-    v2::Message,
+    message::{Message, OrderKind},
 };
 use cib::Element;
 use cib::fencing::Action as Fence;
+use protocol::{
+    action::{AgentAction, agent_action, fail_offset},
+    cause::THE_CLUSTER,
+    ids::{NodeName, Stamp, Term},
+    request::{PRIVATE, UTILIZATION},
+    standing::Standing,
+};
 use scheduler::{
     News,
     graph::{Action, ActionKind},

@@ -6,13 +6,11 @@
 use crate::{
     attributes::{ANYTHING, Attribute, DoubtList, Doubts},
     broken::{self, Breakage},
-    document::Standing,
-    history::without_instance,
-    ids::NodeName,
     invariant::{Checked, ensure},
     member::{Facts, Local},
 };
 use cib::Element;
+use protocol::{action::without_instance, ids::NodeName, standing::Standing};
 use std::collections::BTreeSet;
 
 /// The doubts of one term.
@@ -238,7 +236,6 @@ impl Local {
         let obeyed = self.facts.obeyed.as_ref();
         if obeyed.is_some_and(|(_, coordinator)| coordinator != self.facts.me()) {
             self.publish(Attribute::Doubts(DoubtList::default()));
-            self.publish(Attribute::TakenForStopped(BTreeSet::new()));
             self.publish(Attribute::Waits(Vec::new()));
             self.publish(Attribute::Ties(scheduler::Ties::default()));
             self.publish(Attribute::Unannounced(Vec::new()));

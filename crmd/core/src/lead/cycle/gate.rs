@@ -1,14 +1,12 @@
 //! Whether an action may begin once the graph allows it, and what it waits for otherwise.
 
 use crate::{
-    document::Standing,
     history,
-    history::without_instance,
-    ids::NodeName,
     lead::{Lead, fencing::postponement::FencingPostponeReason},
     transition::{brings_up, is_fencing},
 };
 use cib::fencing::Action as Fence;
+use protocol::{action::without_instance, ids::NodeName, standing::Standing};
 use scheduler::graph::{Action, ActionKind};
 
 /// Why an action does not begin.

@@ -4,7 +4,7 @@
 //! more often than a notification takes would put off a promotion for ever. So the same notification is not repeated while every
 //! decision plans it anew, and nothing else has happened to its resource.
 
-use crate::history::without_instance;
+use protocol::action::without_instance;
 use scheduler::graph::{Action, ActionKind, Graph};
 use std::collections::BTreeMap;
 

@@ -1,13 +1,15 @@
 //! The orders that the coordinator has given and that have not ended, and when each is sent again.
 
 use crate::{
-    command::AgentAction,
     executor::ends_by_message,
-    ids::{NodeName, Stamp},
     invariant::{Checked, ensure},
     member::Facts,
     message::{Order, OrderKind},
     transition::brings_up,
+};
+use protocol::{
+    action::AgentAction,
+    ids::{NodeName, Stamp},
 };
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -15,11 +15,11 @@ mod queue;
 use super::unfinished::{self, Source, Unfinished};
 use crate::{
     command::RunId,
-    ids::NodeName,
     invariant::{Checked, ensure},
     member::Facts,
     transition::{Gate, Load, Transition, is_fencing},
 };
+use protocol::ids::NodeName;
 use scheduler::{
     Causes, Decision, Family, News, Relations, Stage, Stuck, Ties, Waits, Work, base_name,
     graph::{Action, Graph},

@@ -1,12 +1,11 @@
 //! Which members have answered the coordinator, and which are still being asked (safety.md, 8).
 
 use crate::{
-    document::Standing,
-    ids::NodeName,
     invariant::{Checked, ensure},
     member::Facts,
     message::PeerIdentity,
 };
+use protocol::{ids::NodeName, standing::Standing};
 use std::collections::BTreeMap;
 
 /// The queries of one term.

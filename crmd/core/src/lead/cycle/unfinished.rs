@@ -5,16 +5,14 @@
 
 use crate::{
     broken::{self, Breakage},
-    document::Standing,
     executor::REPLICA_STOP,
     history,
-    ids::NodeName,
     lead::Lead,
     member::Facts,
     transition::Load,
-    view::Awaited,
 };
 use cib::Element;
+use protocol::{ids::NodeName, standing::Standing, view::Awaited};
 use scheduler::{Stage, Work};
 
 /// An operation that has not ended, or a fencing that the cluster has decided.

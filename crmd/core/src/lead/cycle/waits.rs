@@ -6,11 +6,9 @@ use super::{
     gate::Obstacle,
     unfinished::{Unfinished, awaited},
 };
-use crate::{
-    attributes::Attribute,
-    history::without_instance,
-    lead::Lead,
-    transition::Transition,
+use crate::{attributes::Attribute, lead::Lead, transition::Transition};
+use protocol::{
+    action::without_instance,
     view::{Awaited, Wait},
 };
 use scheduler::{

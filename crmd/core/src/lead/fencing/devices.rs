@@ -1,14 +1,12 @@
 //! Commits what this node has learnt about the fence devices, so that every later coordinator knows it, too.
 
-use crate::{lead::Lead, level::Level, v2::Entry};
+use crate::{entry::Entry, lead::Lead};
 use cib::fencing::Kind;
 
 impl Lead<'_> {
     /// Commits which members run sbd, for a coordinator that has never heard them.
     pub(in crate::lead) fn commit_sbd_daemons(&mut self) {
-        if self.local.facts.state.level() < Level::THREE
-            || !self.local.facts.devices.any_is(Kind::Message)
-        {
+        if !self.local.facts.devices.any_is(Kind::Message) {
             return;
         }
         let ready = self
@@ -28,9 +26,6 @@ impl Lead<'_> {
     }
 
     pub(in crate::lead) fn commit_lessons(&mut self) {
-        if self.local.facts.state.level() < Level::TWO {
-            return;
-        }
         let miswiring = self
             .local
             .wiring

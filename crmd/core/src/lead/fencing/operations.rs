@@ -7,11 +7,8 @@
 mod watchdog;
 
 use crate::{
-    cause::{self, Cause},
     command::Severity,
-    confirmation::Confirmation,
-    entry::{self, Grade},
-    ids::{NodeName, Term},
+    entry::{self, Entry},
     input::FenceOutcome,
     invariant::{Checked, ensure},
     lead::{
@@ -30,9 +27,14 @@ use crate::{
         peers::{clocks::Clocks, roster::Roster},
     },
     state::Intent,
-    v2::{Entry, FenceOrder},
 };
 use cib::fencing::{Action, Kind};
+use protocol::{
+    cause::{self, Cause},
+    confirmation::Confirmation,
+    fencing::{FenceOrder, Grade},
+    ids::{NodeName, Term},
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long after an operation's deadline the fencing daemon may still report its failure itself.

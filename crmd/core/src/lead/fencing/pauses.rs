@@ -2,18 +2,21 @@
 
 use crate::{
     command::Severity,
-    ids::NodeName,
+    entry::Entry,
     lead::{
         Lead,
         cycle::planner::Planner,
         log::{proposals::Purpose, work::Origin},
     },
     member::{Facts, Outbox},
-    pause::{Held, Pause, PauseChange, Remaining},
-    request::{RefusalKind, refused},
-    v2::{Entry, Response},
+    pauses::is_wanted,
 };
 use cib::fencing::Action;
+use protocol::{
+    ids::NodeName,
+    pause::{Held, Pause, PauseChange, Remaining},
+    request::{RefusalKind, Response, refused},
+};
 use std::collections::BTreeSet;
 
 /// How often the remaining time is committed. Restarting all nodes extends a pause by no more than this.
@@ -209,7 +212,7 @@ impl Lead<'_> {
 
     /// Carries out a held request, unless the node has gone down or booted since.
     fn fence_held(&mut self, held: &Held) {
-        if !held.is_wanted(&self.local.facts.roster())
+        if !is_wanted(held, &self.local.facts.roster())
             || self.c.held.cancelled.contains(&held.target)
         {
             return;

@@ -5,7 +5,8 @@
 //! fencing that an administrator has requested.
 
 use super::operations::Operations;
-use crate::{cause::Cause, ids::NodeName, member::Local};
+use crate::member::Local;
+use protocol::{cause::Cause, ids::NodeName};
 use std::collections::BTreeSet;
 
 /// The reason why the cluster postpones fencing a node that still answers.

@@ -4,13 +4,13 @@
 use crate::{
     command::Severity,
     document,
-    ids::NodeName,
     member::{
         Facts, Outbox, fencing::lost_access::LostAccess,
         reports::blocked_locks::obstacle_to_fencing,
     },
 };
 use cib::Element;
+use protocol::ids::NodeName;
 use std::collections::BTreeMap;
 
 /// The nodes whose fencing is to be repeated, with the reason.

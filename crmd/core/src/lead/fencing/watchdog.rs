@@ -1,7 +1,7 @@
 //! Fencing by watchdog, as the coordinator sees it: commit what each node promises (safety.md, 25).
 
 use super::Lead;
-use crate::v2::Entry;
+use crate::entry::Entry;
 use cib::{Element, options::cluster};
 
 impl Lead<'_> {

@@ -4,16 +4,13 @@ use super::{
     first_sync::FirstSync,
     upkeep::{Cluster, Member, Role},
 };
-use crate::{
-    generation::STALE_DATA,
-    ids::NodeName,
-    member::{
-        findings::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
-        holds::{Kind, Promotable, tickets},
-        view_change::takeover::names,
-    },
+use crate::member::{
+    findings::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
+    holds::{Kind, Promotable, tickets},
+    view_change::takeover::names,
 };
 use cib::Element;
+use protocol::{ids::NodeName, view::STALE_DATA};
 use std::collections::BTreeSet;
 
 /// What a hold is waiting for.

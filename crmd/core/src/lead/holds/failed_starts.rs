@@ -4,9 +4,7 @@
 
 use super::upkeep::{Cluster, Role};
 use crate::{
-    generation::OUTDATING,
     history,
-    ids::NodeName,
     lead::Coordinator,
     member::{
         Facts,
@@ -14,6 +12,7 @@ use crate::{
     },
 };
 use cib::{Element, value};
+use protocol::{holds::OUTDATING, ids::NodeName};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The time that a monitor gets to find that its copy does not replicate.

@@ -1,12 +1,8 @@
 //! Finds out from a node's reports whether its held copy has received the primary's data (safety.md, 36).
 
-use crate::{
-    copies::{self, Report, State},
-    history,
-    member::holds::Promotable,
-    status::HeldStatus,
-};
+use crate::{history, member::holds::Promotable, status::HeldStatus};
 use cib::Element;
+use protocol::copies::{self, Report, State};
 
 /// How far a held copy has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

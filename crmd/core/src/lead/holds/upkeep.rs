@@ -6,10 +6,10 @@
 use super::first_sync::FirstSync;
 use crate::{
     broken::{self, Omission},
-    ids::NodeName,
     member::holds::{self, Hold, Holds, Kind, Promotable, carried::Carried, tickets},
 };
 use cib::Element;
+use protocol::ids::NodeName;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A cluster, as far as holds depend on it.

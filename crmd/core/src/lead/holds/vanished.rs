@@ -8,12 +8,11 @@ use super::{histories, role, upkeep::Role};
 use crate::{
     broken::{self, Breakage},
     history,
-    history::without_instance,
-    ids::NodeName,
     lead::{cycle::planner::Planner, peers::admission::SCORE},
     member::{Facts, holds::Promotable},
 };
 use cib::Element;
+use protocol::{action::without_instance, ids::NodeName};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The id of a promotable resource, and a node.

@@ -6,8 +6,8 @@
 use crate::{
     broken::{self, Breakage},
     command::Severity,
+    entry::Entry,
     evaluate,
-    ids::{NodeName, RequestId},
     lead::{
         Lead,
         log::{proposals::Purpose, work::Origin},
@@ -17,14 +17,16 @@ use crate::{
         isolation::other_side::PossiblyActiveLostNode,
         peers::remote_rights,
     },
-    record::{self, Record, RecordKind},
-    request::{CibChange, Refusal, RefusalKind, User},
     state::MemberState,
-    v2::{Entry, Response},
 };
 use cib::{
     Element,
     patch::{self, Style},
+};
+use protocol::{
+    ids::{NodeName, RequestId},
+    record::{self, Record, RecordKind},
+    request::{CibChange, Refusal, RefusalKind, Response, User},
 };
 use std::collections::{BTreeMap, VecDeque};
 
@@ -292,7 +294,7 @@ impl Lead<'_> {
             holds::keep(cib, &mut new);
         }
         if let Some(unsupported) =
-            crate::unsupported::added(cib, &new, self.local.facts.state.obstacle_to_remotes())
+            protocol::unsupported::added(cib, &new, self.local.facts.state.obstacle_to_remotes())
         {
             return Err(Refusal {
                 kind: RefusalKind::Invalid,

@@ -3,8 +3,9 @@
 //! The rule in such a constraint already ends its effect; deleting it saves people the clean-up. Constraints written by
 //! people are never touched.
 
-use crate::{command::Severity, evaluate, ids::RequestId, lead::Lead, request::CibChange};
+use crate::{command::Severity, evaluate, lead::Lead};
 use cib::Element;
+use protocol::{ids::RequestId, request::CibChange};
 
 /// Id prefixes of constraints created by tools.
 const OURS: [&str; 2] = ["cli-prefer-", "cli-ban-"];

@@ -3,8 +3,9 @@
 //! booth grants a ticket until the time in `expires`, and revokes it then. It cannot do so while its site is down or has no quorum.
 //! The grant is still in the log when the site returns, although another site may have the ticket by then.
 
-use crate::{command::Severity, ids::RequestId, lead::Lead, member::Facts, request::CibChange};
+use crate::{command::Severity, lead::Lead, member::Facts};
 use cib::Element;
+use protocol::{ids::RequestId, request::CibChange};
 
 impl Lead<'_> {
     /// Revokes expired tickets in the input of a decision, and asks for the same change in the log. A ticket that is in use is left

@@ -3,12 +3,7 @@
 //! These options stay in effect even if somebody deletes them ([`cib::lasting`]). The coordinator therefore inserts them into the
 //! configuration again, so that the configuration always shows the values in effect.
 
-use crate::{
-    command::Severity,
-    lead::Lead,
-    request::{CibChange, Refusal, RefusalKind},
-    state::Replicated,
-};
+use crate::{command::Severity, lead::Lead, state::Replicated};
 use cib::{
     Element,
     edit::Operation,
@@ -18,6 +13,7 @@ use cib::{
         cluster::{LAST_MAN_STANDING, TAKEOVER_WITHOUT_FENCING},
     },
 };
+use protocol::request::{CibChange, Refusal, RefusalKind};
 
 /// Restores in the CIB `new` the cluster options that `change` has deleted or overwritten, but whose values from the CIB `old` stay in
 /// effect.
@@ -50,8 +46,8 @@ pub(super) fn keep(old: &Element, new: &mut Element, change: &CibChange) -> Resu
 }
 
 impl Lead<'_> {
-    /// Submits a configuration change that restores a cluster option which is still in effect but missing from the CIB. An option can go
-    /// missing if it was deleted while the coordinator ran release 0.6.0 or earlier.
+    /// Submits a configuration change that restores a cluster option which is still in effect but missing from the CIB. An old log may
+    /// have deleted it.
     pub(in crate::lead) fn restore_deleted_options_still_in_effect(&mut self) {
         let Some((option, value)) = effective_option_missing_from_cib(&self.local.facts.state)
         else {
@@ -75,8 +71,8 @@ impl Lead<'_> {
 fn effective_option_missing_from_cib(state: &Replicated) -> Option<(Setting, &'static str)> {
     let configuration = state.cib.child("configuration")?;
     let choice = state.without_fencing;
-    // Restore `last-man-standing=true` only if an administrator must have set it. That is so in a cluster created at feature level 5 or
-    // later (`waits_out_deadtime`), where the option starts as false. In an older cluster, the status asks the administrator to choose.
+    // Restore `last-man-standing=true` only if an administrator must have set it. That is so in every cluster with
+    // `waits_out_deadtime`, where the option starts as false. In an older cluster, the status asks the administrator to choose.
     let was_asked = state.waits_out_deadtime && !state.plain_majority;
     let in_force = [
         (!choice.is_wait()).then(|| (TAKEOVER_WITHOUT_FENCING, choice.word())),

@@ -1,10 +1,9 @@
 //! What the coordinator has proposed to the log: why it has, and when it may propose the same again.
 
-use crate::{
-    command::ProposalId,
+use crate::{command::ProposalId, lead::Origin};
+use protocol::{
     ids::{NodeName, RaftId},
-    lead::Origin,
-    v2::Response,
+    request::Response,
 };
 use std::collections::BTreeMap;
 

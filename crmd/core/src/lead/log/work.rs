@@ -3,27 +3,30 @@
 
 use crate::{
     attributes::Attribute,
-    cause,
     command::{ProposalId, Severity},
-    confirmation::Confirmation,
-    electorate::Majority,
-    entry::{Grade, Keys, Member},
-    ids::{NodeName, RaftId, RequestId},
+    entry::Entry,
     input::ProposeError,
     lead::{
         Lead,
         fencing::pauses::PauseRequest,
         log::{changes::Changes, proposals::Purpose},
+        peers::feature_level,
     },
-    level::Level,
     member::{cycle::unseen::BY_OPERATOR, isolation::other_side::PossiblyActiveLostNode},
-    message::OrderKind,
+    message::{Message, OrderKind},
     recent::Recent,
-    record::Record,
-    request::{RefusalKind, refused},
-    v2::{Entry, Message, Request, Response},
 };
 use cib::remote::{IDS_ABOVE, TOKEN_MARK};
+use protocol::{
+    cause,
+    confirmation::Confirmation,
+    electorate::Majority,
+    fencing::Grade,
+    ids::{NodeName, RaftId, RequestId},
+    member::{Keys, Member},
+    record::Record,
+    request::{RefusalKind, Request, Response, refused},
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of answers kept for callers that did not receive theirs.
@@ -179,7 +182,10 @@ impl Lead<'_> {
         if let Some(response) = self.c.work.answers.get(&origin.request_id).cloned() {
             return self.reply(&origin, response);
         }
-        if let Some(refusal) = self.local.facts.refusal_for_other_side(&request) {
+        let refusal = self.local.facts.refusal_for_other_side(&request);
+        if let Some(refusal) =
+            refusal.or_else(|| feature_level::refusal(&self.local.facts, &request))
+        {
             return self.reply(&origin, refusal);
         }
         self.c.work.accepted.insert(origin.request_id.clone());
@@ -332,7 +338,7 @@ impl Lead<'_> {
     pub(in crate::lead) fn work_applied(&mut self, entry: &Entry) {
         match entry {
             Entry::Cib { requests, .. } => self.changes_applied(requests),
-            Entry::MemberJoined(member) => {
+            Entry::MemberAdded(member) => {
                 let Some(origin) = self.c.work.joining.remove(&member.node) else {
                     return;
                 };
@@ -914,7 +920,7 @@ impl Lead<'_> {
             raft_id: member.raft_id,
             witness,
         });
-        let proposal = self.propose(Entry::MemberJoined(member.into()));
+        let proposal = self.propose(Entry::MemberAdded(member.into()));
         self.remember(proposal, Purpose::Join(node));
     }
 
@@ -949,7 +955,7 @@ impl Lead<'_> {
     fn remove_member(&mut self, origin: Origin, node: NodeName) {
         let state = &self.local.facts.state;
         let taken_over = state.takeovers.get(&node).map(|r| r.member.raft_id);
-        if let Some(id) = taken_over.filter(|_| state.level() >= Level::FIVE) {
+        if let Some(id) = taken_over {
             // The takeover's own removal is missing if its leader was lost in between.
             let proposal = self.propose(match state.members.contains_key(&node) {
                 true => Entry::MemberRemoved { node },

@@ -1,6 +1,6 @@
 //! Records the addresses that members have given themselves (safety.md, 32).
 
-use crate::{command::Severity, lead::Lead, v2::Entry};
+use crate::{command::Severity, entry::Entry, lead::Lead};
 
 impl Lead<'_> {
     /// Proposes what the running daemon of a member says about itself, if the log says otherwise.
@@ -22,7 +22,7 @@ impl Lead<'_> {
             {
                 let text = format!("recording that {} is at {}", member.node, member.place());
                 self.log(Severity::Info, text);
-                self.propose(Entry::MemberReaddressed(member.into()));
+                self.propose(Entry::MemberMoved(member.into()));
             }
         }
     }

@@ -5,23 +5,25 @@
 use crate::{
     broken::{self, Breakage},
     command::Severity,
-    confirmation::Confirmation,
-    document::Standing,
-    entry::Grade,
+    entry::Entry,
     evaluate, history,
-    ids::{Life, NodeName, RequestId},
     lead::{
         Lead,
         cycle::{planner::Planner, queries::Queries},
         log::proposals::Purpose,
     },
     member::{Facts, Outbox, cycle::remotes::is_connected, fencing::watchdog, holds::Kind},
-    request::CibChange,
     state::MemberState,
     status::HeldStatus,
-    v2::Entry,
 };
 use cib::Element;
+use protocol::{
+    confirmation::Confirmation,
+    fencing::Grade,
+    ids::{Life, NodeName, RequestId},
+    request::CibChange,
+    standing::Standing,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Name prefix of the attributes in which agents publish promotion scores.

@@ -1,6 +1,6 @@
 //! Judges whether a running member may leave for good (safety.md, 14). A *departure* has these steps:
 //!
-//! 1. The node asks with [`crate::v2::Request::Depart`]. The coordinator agrees by setting an attribute there, which every
+//! 1. The node asks with [`protocol::request::Request::Depart`]. The coordinator agrees by setting an attribute there, which every
 //!    later coordinator sees.
 //! 2. The node leaves like any other, but its daemon stays until it has voted for the voters without it.
 //! 3. It is removed like any member that has stopped.
@@ -11,11 +11,13 @@ use super::{full_stop, voters};
 use crate::{
     attributes::Attribute,
     command::Severity,
-    electorate::{Absence, Electorate},
-    ids::NodeName,
     lead::{Lead, Origin},
     member::Facts,
     message::OrderKind,
+};
+use protocol::{
+    electorate::Electorate,
+    ids::NodeName,
     request::{RefusalKind, refused},
 };
 
@@ -135,6 +137,6 @@ fn obstacle(
                 keeps_votes,
                 ..Electorate::default()
             };
-            electorate.obstacle_to_removal(node, Absence::Removal)
+            electorate.obstacle_to_removal(node)
         })
 }

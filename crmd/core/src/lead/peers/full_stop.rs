@@ -5,12 +5,12 @@
 //! of them can start the cluster.
 
 use super::departures;
-use crate::{
-    document::Standing,
+use crate::member::Facts;
+use protocol::{
     electorate::Majority,
-    generation::FULL_STOP,
     ids::{NodeName, RaftId},
-    member::Facts,
+    request::FULL_STOP,
+    standing::Standing,
 };
 use scheduler::NoQuorum;
 

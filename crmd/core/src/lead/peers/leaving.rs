@@ -5,15 +5,18 @@
 
 use crate::{
     command::{ProposalId, Severity},
-    electorate::Majority,
-    history::{self, without_instance},
-    ids::{NodeName, RaftId},
+    entry::Entry,
+    history,
     lead::{Lead, fencing::postponement, log::proposals::Purpose, peers::voters},
     member::{cycle::renamed, lockspaces},
     message::OrderKind,
-    v2::Entry,
 };
 use cib::Element;
+use protocol::{
+    action::without_instance,
+    electorate::Majority,
+    ids::{NodeName, RaftId},
+};
 
 impl Lead<'_> {
     /// Lets members leave once everything they ran is stopped.

@@ -1,7 +1,8 @@
 //! Passes statuses on between members that do not hear each other (safety.md, 4). Their tools and agents would otherwise read an
 //! old state, and the source and the target of a live migration agree on it through their statuses.
 
-use crate::{ids::NodeName, lead::Lead, v2::Message};
+use crate::{lead::Lead, message::Message};
+use protocol::ids::NodeName;
 use std::collections::BTreeSet;
 
 impl Lead<'_> {

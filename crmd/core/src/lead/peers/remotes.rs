@@ -3,19 +3,21 @@
 mod disclosed;
 
 use crate::{
-    document::Standing,
     evaluate, history,
-    ids::{Index, NodeName},
     lead::Lead,
     member::{
         Facts,
         cycle::remotes::{is_connected, is_unseen},
         findings::{Finding, SLOW_MS, finding},
     },
+    message::{Beat, Message},
     state::RESOURCE_NAMES,
-    v2::{Beat, Message},
 };
 use disclosed::Disclosed;
+use protocol::{
+    ids::{Index, NodeName},
+    standing::Standing,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The briefing of each remote node, as it was last worked out.

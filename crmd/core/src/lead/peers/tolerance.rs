@@ -3,17 +3,16 @@
 //! Must never propose a step before every member that may run something has applied the one before.
 
 use crate::{
-    ids::NodeName,
+    entry::Entry,
     lead::Lead,
-    level::Level,
     member::{
         Local,
         findings::{Finding, LASTING_MS, finding},
     },
     tolerance::Tolerance,
-    v2::Entry,
 };
 use cib::options::cluster::STALL_TOLERANCE;
+use protocol::ids::NodeName;
 
 impl Lead<'_> {
     pub(in crate::lead) fn tolerance_step(&mut self) {
@@ -28,8 +27,7 @@ impl Lead<'_> {
 }
 
 fn next_step(local: &Local) -> Option<Tolerance> {
-    let may =
-        local.facts.settings.follows.failure_timeout && local.facts.state.level() >= Level::TWO;
+    let may = local.facts.settings.follows.failure_timeout;
     let wanted_ms = may.then_some(local.facts.options.stall_tolerance_ms)?;
     local.facts.state.tolerance().towards(wanted_ms)
 }

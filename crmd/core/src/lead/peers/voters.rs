@@ -3,16 +3,17 @@
 mod rooms;
 
 use crate::{
-    command::Severity,
-    electorate::Majority,
-    ids::{NodeName, RaftId},
+    command::{Command, Severity},
     invariant::{Checked, ensure},
     lead::RETRY_MS,
     member::{Facts, Outbox, fencing::power::Power},
     membership::HEARD_BEATS,
-    v2::Command,
 };
 use cib::fencing::Action;
+use protocol::{
+    electorate::Majority,
+    ids::{NodeName, RaftId},
+};
 use rooms::Room;
 use std::collections::{BTreeMap, BTreeSet};
 

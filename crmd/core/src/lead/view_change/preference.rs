@@ -13,7 +13,7 @@ impl Lead<'_> {
         let entry = takeover.weighing.new_preference(
             &facts.quorum(),
             facts.statuses(),
-            &facts.devices.delays,
+            &facts.delays,
             facts.options.priority_fencing_delay_ms > 0,
         );
         if let Some(entry) = entry

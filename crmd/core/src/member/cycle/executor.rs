@@ -20,16 +20,13 @@ mod started;
 use crate::{
     agents::{AgentName, Declarations, Declared},
     broken::{self, Breakage},
-    command::{AgentAction, ExecId, Severity},
+    command::{Command, ExecId, Severity},
     history::{self, Execution},
-    ids::{Incarnation, Life, NodeName, Now, Term},
     input::{AgentOutcome, ExecStatus},
     invariant::{Checked, ensure},
     journal::JournalRecord,
-    message::{Order, OrderKind},
+    message::{Message, Order, OrderKind},
     status::Own,
-    transition::{UNCOUNTED, is_counted},
-    v2::{Command, Message},
 };
 use arrivals::Arrivals;
 use cib::Element;
@@ -38,6 +35,10 @@ use departures::Held;
 use events::{EarlyRuns, LinkTrouble};
 use job::{count_failure, has_left, is_in_history, not_seen, starts_too_late};
 pub(crate) use job::{ends_by_message, evaluated, start_delay_ms};
+use protocol::{
+    action::{AgentAction, UNCOUNTED, is_counted},
+    ids::{Incarnation, Life, NodeName, Now, Term},
+};
 use reports::Reports;
 use scheduler::{history::NO_CARRIER, view::StopLimits};
 use started::Started;

@@ -5,14 +5,12 @@
 //! The stop of an address gets a hint too, if the address is expected back on its node. Its agent then keeps the connections.
 
 use super::transition::Transition;
-use crate::{
-    command::AgentAction, history, ids::NodeName, member::peers::roster::Roster,
-    request::RESTARTING,
-};
+use crate::{history, member::peers::roster::Roster};
 use cib::{
     Element,
     agents::{Agent, Capability},
 };
+use protocol::{action::AgentAction, ids::NodeName, request::RESTARTING};
 use scheduler::graph::Action;
 use std::collections::BTreeMap;
 

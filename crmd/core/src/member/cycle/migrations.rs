@@ -6,11 +6,11 @@
 
 use crate::{
     executor::{Departure, Executor},
-    history::{self, without_instance},
-    ids::NodeName,
+    history,
     member::peers::roster::Roster,
     status::Statuses,
 };
+use protocol::{action::without_instance, ids::NodeName};
 
 /// Borrowed state from which this node answers questions about live migrations of resources, as their source or their target.
 #[derive(Clone, Copy, Debug)]

@@ -1,15 +1,12 @@
 //! What the connections say about remote nodes, and how the document shows one that has never been admitted (safety.md, 46).
 
-use crate::{
-    document::{Standing, standing_marks},
-    entry::FenceRecord,
-    history,
-    ids::NodeName,
-    level::Level,
-    state::Replicated,
-    status::Statuses,
-};
+use crate::{history, state::Replicated, status::Statuses};
 use cib::{Element, fencing::Action};
+use protocol::{
+    fencing::FenceRecord,
+    ids::NodeName,
+    standing::{Standing, standing_marks},
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Borrowed state from which this node answers questions about remote nodes and their connection resources.
@@ -77,11 +74,8 @@ pub(crate) fn state_of_unseen(remotes: Remotes<'_>, node: &str) -> Option<Elemen
             && !found.children().any(history::is_last_failure)
             && found.children().all(is_success)
     };
-    // A start succeeds only for a node that is admitted, and a node is removed only if it runs nothing. A cluster that cannot
-    // have remote nodes yet does not fence a machine for which it has never been responsible.
-    if !log.members.contains_key(node) && connections(remotes, node).any(has_started)
-        || log.level() < Level::FOUR
-    {
+    // A start succeeds only for a node that is admitted, and a node is removed only if it runs nothing.
+    if !log.members.contains_key(node) && connections(remotes, node).any(has_started) {
         return Some(offline(node));
     }
     let has_ended_it = |record: &&FenceRecord| {

@@ -4,12 +4,11 @@
 //! for counts as running there too, and starts nowhere else.
 
 use crate::{
-    history::without_instance,
-    ids::NodeName,
     state::Replicated,
     status::{HeldStatus, Statuses},
 };
 use cib::Element;
+use protocol::{action::without_instance, ids::NodeName};
 use scheduler::history::{is_promoted, is_running};
 use std::collections::BTreeSet;
 

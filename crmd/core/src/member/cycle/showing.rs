@@ -5,13 +5,11 @@
 //! Changes of the configuration and of the quorum never wait.
 
 use crate::{
-    command::Progress,
-    document::Standing,
-    ids::NodeName,
+    command::{Command, Progress},
     member::{Outbox, peers::roster::Roster},
     status::Statuses,
-    v2::Command,
 };
+use protocol::{ids::NodeName, standing::Standing};
 
 /// Changes wait one millisecond for so many histories.
 const HISTORIES_PER_MS: usize = 100;

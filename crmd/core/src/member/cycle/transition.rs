@@ -8,7 +8,7 @@ mod load;
 
 use crate::{
     broken::{self, Breakage},
-    command::{AgentAction, Progress},
+    command::Progress,
 };
 pub(crate) use load::Load;
 use scheduler::{
@@ -24,9 +24,6 @@ use std::{
 /// Actions with this priority are executed even after an abort: instances that were notified before a promotion are
 /// also notified after it, whatever has changed in the meantime.
 const NEVER_LEFT_OUT: i32 = 1_000_000;
-
-/// Time-out for operations if the graph gives none.
-const DEFAULT_TIMEOUT_MS: u64 = 20_000;
 
 /// A transition graph being executed.
 #[derive(Clone, Debug)]
@@ -608,56 +605,6 @@ impl Transition {
 /// Whether an operation can leave a resource running or promoted where it was not before.
 pub(crate) fn brings_up(operation: &str) -> bool {
     ["start", "promote", "migrate_to", "migrate_from"].contains(&operation)
-}
-
-/// The agent action for a transition action.
-pub fn agent_action(action: &Action) -> Option<AgentAction> {
-    let resource = action.resource.as_ref()?;
-    let number = |name: &str| {
-        action
-            .attributes
-            .get(name)
-            .and_then(|v| v.parse::<u64>().ok())
-    };
-    Some(AgentAction {
-        resource: resource.id.clone(),
-        class: resource.class.clone(),
-        provider: resource.provider.clone(),
-        kind: resource.kind.clone(),
-        operation: action.operation.clone(),
-        interval_ms: number("CRM_meta_interval").unwrap_or(0),
-        timeout_ms: number("CRM_meta_timeout").unwrap_or(DEFAULT_TIMEOUT_MS),
-        parameters: {
-            let given = action.attributes.iter();
-            let given = given.filter(|(name, _)| *name != "CRM_meta_op_target_rc");
-            given.map(|(n, v)| (n.clone(), v.clone())).collect()
-        },
-    })
-}
-
-/// Value of [`fail_offset`] for a failure that is not counted.
-pub const UNCOUNTED: &str = "0";
-
-/// Whether failures of an operation count at all. After a failed migration the resource is stopped and started: that shows
-/// whether it can run there.
-pub(crate) fn is_counted(operation: &str) -> bool {
-    !["notify", "migrate_to", "migrate_from"].contains(&operation)
-}
-
-/// Returns what a failure of this action adds to the fail count: `1`, `INFINITY` or [`UNCOUNTED`].
-pub fn fail_offset<'g>(graph: &'g Graph, action: &Action) -> &'g str {
-    let on_fail = action.attributes.get("CRM_meta_on_fail");
-    let ignored = on_fail.is_some_and(|v| v == "ignore");
-    let operation = action.operation.as_str();
-    match operation {
-        _ if !is_counted(operation) => UNCOUNTED,
-        // A probe only looks for what is there.
-        "monitor" if scheduler::history::interval_ms(action) == 0 => UNCOUNTED,
-        "start" | "stop" if ignored => UNCOUNTED,
-        "start" | "reload-agent" => &graph.failed_start_offset,
-        "stop" => &graph.failed_stop_offset,
-        _ => "1",
-    }
 }
 
 fn is_migration(action: &Action) -> bool {

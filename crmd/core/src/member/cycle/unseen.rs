@@ -7,16 +7,17 @@
 use super::{migrations::LiveMigrationContext, renamed::Names};
 use crate::{
     broken::{self, Breakage},
-    command::AgentAction,
     evaluate,
-    history::without_instance,
-    ids::NodeName,
     status::Own,
 };
 use cib::{
     Element,
     options::{Setting, node, resource},
     value,
+};
+use protocol::{
+    action::{AgentAction, without_instance},
+    ids::NodeName,
 };
 use scheduler::Options;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,10 +1,11 @@
 //! What this node may do: the one place where the findings of the detectors are combined (safety.md, 18, 21 and 34).
 //!
-//! `split_brain`, `sides`, `boot_guard` and the quarantine each find a [`Restraint`]. [`TABLE`] says what each forbids. A permit is
+//! `split_brain`, `sides`, `boot_guard`, the quarantine and the feature level each find a [`Restraint`]. [`TABLE`] says what each forbids. A permit is
 //! necessary, and never enough: a start also needs a lease, and a fencing a reason.
 
 use super::Facts;
-use crate::{ids::NodeName, member::view_change::split_brain, v2::Request};
+use crate::member::view_change::split_brain;
+use protocol::{ids::NodeName, level::Level, request::Request};
 
 /// A reason why this node may not do everything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +31,8 @@ pub(crate) enum Restraint {
     DoubtsOwnLog,
     /// It does not trust its copy of the replicated state.
     Quarantined,
+    /// The feature level is below those that this program serves, so other members may act on rules that it lacks (safety.md, 30).
+    LevelTooLow,
 }
 
 /// Something that a restraint can forbid.
@@ -43,10 +46,11 @@ enum Act {
     Change,
     RunOn,
     Lock,
+    Manage,
 }
 
 /// What each restraint forbids.
-const TABLE: [(Restraint, &[Act]); 10] = {
+const TABLE: [(Restraint, &[Act]); 11] = {
     use {Act::*, Restraint::*};
     [
         (LifeEnded, &[Start, Lead, TakeOver, RunOn, Lock]),
@@ -62,6 +66,7 @@ const TABLE: [(Restraint, &[Act]); 10] = {
         (MayBeLeftOut, &[Start, Lead]),
         (DoubtsOwnLog, &[Start, Lead, Stand]),
         (Quarantined, &[Lead, TakeOver]),
+        (LevelTooLow, &[Manage, TakeOver]),
     ]
 };
 
@@ -78,6 +83,11 @@ impl<'a> Permits<'a> {
     /// Whether it may act as the coordinator.
     pub(crate) fn may_lead(self) -> bool {
         self.may(Act::Lead)
+    }
+
+    /// Whether, as the coordinator, it may admit and fence nodes, and start and stop resources.
+    pub(crate) fn may_manage(self) -> bool {
+        self.may(Act::Manage)
     }
 
     /// Whether it may stand for election.
@@ -143,6 +153,7 @@ impl<'a> Permits<'a> {
             Restraint::Quarantined => facts.state.is_untrusted(),
             // The others are about a node's own log.
             _ if facts.identity.is_remote() => false,
+            Restraint::LevelTooLow => facts.state.level() < Level::OLDEST_SERVED,
             Restraint::MayGiveWay => !facts.raft.has_started() && self.yields_to_other_side(),
             Restraint::AsksRemoved => self.asks_removed_until_ms().is_some(),
             Restraint::MayBeExcluded => {

@@ -3,46 +3,42 @@
 //! Each lower-level module receives such a struct, so that it does not depend on `Facts` itself. This file contains no decisions.
 
 use super::Facts;
-use crate::{
-    ids::NodeName,
-    member::{
-        Restraint,
-        cycle::{
-            migrations::LiveMigrationContext, remotes::Remotes, renamed::Names, unseen::Unseen,
-        },
-        fencing::{
-            access::Access,
-            evidence::Proofs,
-            fence_loop::FenceLoops,
-            history::FenceHistory,
-            open_orders,
-            own_orders::Sender,
-            pauses::ActivePauses,
-            policy::Policy,
-            power::{self, Power, Scope},
-            reboots,
-            sbd::Sbd,
-            watchdog, wiring,
-        },
-        peers::{
-            addresses, clocks::Dates, feature_level::Levels, leaving::Leaving, roster::Roster,
-            timeouts::MembershipTimeouts,
-        },
-        quarantine,
-        quorum::Quorum,
-        requests,
-        view_change::{
-            decide::{Gathering, Observation},
-            founding, hung_disk,
-            own_state::OwnState,
-            pending::{self, Change, Pending},
-            regroup::{self, Means, Restraints},
-            sides, spared,
-            takeover::{Half, Race, RivalDevices},
-        },
+use crate::member::{
+    Restraint,
+    cycle::{migrations::LiveMigrationContext, remotes::Remotes, renamed::Names, unseen::Unseen},
+    fencing::{
+        access::Access,
+        evidence::Proofs,
+        fence_loop::FenceLoops,
+        history::FenceHistory,
+        open_orders,
+        own_orders::Sender,
+        pauses::ActivePauses,
+        policy::Policy,
+        power::{self, Power, Scope},
+        reboots,
+        sbd::Sbd,
+        watchdog, wiring,
+    },
+    peers::{
+        addresses, clocks::Dates, feature_level::Levels, leaving::Leaving, roster::Roster,
+        timeouts::MembershipTimeouts,
+    },
+    quarantine,
+    quorum::Quorum,
+    requests,
+    view_change::{
+        decide::{Gathering, Observation},
+        founding, hung_disk,
+        own_state::OwnState,
+        pending::{self, Change, Pending},
+        regroup::{self, Means, Restraints},
+        sides, spared,
+        takeover::{Half, Race, RivalDevices},
     },
 };
 use cib::fencing::Action;
+use protocol::ids::NodeName;
 use scheduler::NoQuorum;
 
 impl Facts {
@@ -112,7 +108,6 @@ impl Facts {
         Levels {
             roster: self.roster(),
             statuses: self.statuses(),
-            supports: self.supports,
         }
     }
 

@@ -1,10 +1,7 @@
 //! Nodes that a device has cut off from their storage or their network, and has left running (safety.md, 39).
 
-use super::{devices::Devices, evidence::Proofs, history::FenceHistory};
+use super::{evidence::Proofs, history::FenceHistory};
 use crate::{
-    document,
-    entry::FenceRecord,
-    ids::NodeName,
     member::{
         findings::{CERTAIN_MS, Finding, finding},
         peers::roster::Roster,
@@ -15,6 +12,7 @@ use cib::{
     Element,
     fencing::{Action, Kind},
 };
+use protocol::{devices::Devices, fencing::FenceRecord, ids::NodeName, standing};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -225,5 +223,5 @@ pub(crate) fn past_failed_stops(mut cib: Element) -> Element {
         element.children_mut().for_each(excuse);
     }
     cib.child_mut("status").into_iter().for_each(excuse);
-    document::without_fencing(cib)
+    standing::without_fencing(cib)
 }

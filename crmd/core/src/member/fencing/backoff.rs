@@ -1,6 +1,6 @@
 //! When this node may next try to fence a target, as the coordinator or without a quorum.
 
-use crate::ids::NodeName;
+use protocol::ids::NodeName;
 use std::collections::BTreeMap;
 
 /// Delay after the first failed attempt; doubled each time.

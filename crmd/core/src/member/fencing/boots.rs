@@ -4,11 +4,10 @@
 //! Every member takes note, because any of them may be the coordinator before the boot is over.
 
 use super::{evidence::Proofs, history::FenceHistory};
-use crate::{
-    entry::Grade,
+use crate::{entry::Entry, member::peers::roster::Roster};
+use protocol::{
+    fencing::Grade,
     ids::{NodeName, RaftId},
-    member::peers::roster::Roster,
-    v2::Entry,
 };
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 //!
 //! It reads nothing but the configuration, so that every member finds the same.
 
-use crate::{evaluate, ids::NodeName};
+use crate::evaluate;
 use cib::{
     Element,
     fencing::{self, AGENTS_DELAY, Kind, pairs_of, settings_of},
@@ -14,6 +14,7 @@ use cib::{
     pattern::Pattern,
     value,
 };
+use protocol::ids::NodeName;
 use serde::{Deserialize, Serialize};
 use std::{cmp::Reverse, collections::BTreeMap};
 

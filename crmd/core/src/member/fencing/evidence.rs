@@ -11,13 +11,14 @@ pub(crate) use weight::Weight;
 
 use super::lifecycle::{Phase, Report};
 use crate::{
-    entry::Grade,
-    ids::NodeName,
     invariant::{Checked, ensure},
     message::Proof,
-    v2::FenceOrder,
 };
 use cib::fencing::Action;
+use protocol::{
+    fencing::{FenceOrder, Grade},
+    ids::NodeName,
+};
 use std::collections::BTreeMap;
 
 /// The last fencing attempt or report for each node.

@@ -6,9 +6,9 @@
 //! while it waits either. If that is so on every node, none could take over, and a failed stop blocks only its resource meanwhile.
 
 use super::history::FenceHistory;
-use crate::{
-    cause::Cause, document::Standing, entry::FenceRecord, ids::NodeName,
-    member::peers::roster::Roster, view::FenceLoop,
+use crate::member::peers::roster::Roster;
+use protocol::{
+    cause::Cause, fencing::FenceRecord, ids::NodeName, standing::Standing, view::FenceLoop,
 };
 
 /// From this many fencings within [`WITHIN_S`], it is a loop.

@@ -4,15 +4,13 @@
 //! The node that fires measures it. So does every node that hears the target fall silent, because the coordinator may be
 //! the target. The next coordinator commits it.
 
-use super::devices::Devices;
 use crate::{
-    cause::Cause,
-    entry::{FenceTime, Grade},
-    ids::NodeName,
+    entry::{Entry, FenceTime},
     member::peers::roster::Roster,
-    v2::{Beat, Entry},
+    message::Beat,
 };
 use cib::{Element, fencing::Action};
+use protocol::{cause::Cause, devices::Devices, fencing::Grade, ids::NodeName};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
 //! The fencing operations in the log, dated by this node's clock (safety.md, 28).
 
-use crate::{entry::FenceRecord, ids::NodeName, member::peers::clocks::Clocks, state::Replicated};
+use crate::{member::peers::clocks::Clocks, state::Replicated};
+use protocol::{fencing::FenceRecord, ids::NodeName};
 
 /// Those operations, for reading.
 #[derive(Clone, Copy, Debug)]

@@ -8,7 +8,8 @@
 //! A report is not yet a proof: `evidence/proofs.rs` judges it. The coordinator puts an intent in the log before this lifecycle,
 //! and a result after it (`lead/fencing/operations.rs`).
 
-use crate::{entry::Grade, ids::NodeName, input::FenceOutcome};
+use crate::input::FenceOutcome;
+use protocol::{fencing::Grade, ids::NodeName};
 
 /// How far an order has come.
 #[derive(Clone, Debug)]

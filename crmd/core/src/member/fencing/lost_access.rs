@@ -6,11 +6,11 @@
 
 use super::{access::Access, evidence::Proofs, open_orders, pauses::ActivePauses, policy::Policy};
 use crate::{
-    ids::NodeName,
+    command::Command,
     input::DeviceSays,
     member::{Outbox, peers::roster::Roster},
-    v2::Command,
 };
+use protocol::ids::NodeName;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The least time between two rounds of questions.

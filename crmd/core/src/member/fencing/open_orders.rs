@@ -5,10 +5,10 @@
 
 use crate::{
     attributes::{Attribute, OrdersByIntent, Published},
-    ids::NodeName,
     member::peers::roster::Roster,
     status::Statuses,
 };
+use protocol::ids::NodeName;
 use std::collections::BTreeSet;
 
 /// The open orders of one node.

@@ -3,7 +3,7 @@
 //! A half that has lost the other one keeps its resources and fences, because it would have no power if it had lost the race. With a
 //! device for access it still has power, so it asks that device about itself.
 
-use crate::v2::Command;
+use crate::command::Command;
 
 /// The pause between an answer and the next question.
 const AGAIN_MS: u64 = 1_000;

@@ -2,15 +2,17 @@
 
 use super::pauses::ActivePauses;
 use crate::{
-    cause::{Cause, THE_CLUSTER},
     command::Severity,
-    ids::{NodeName, Term},
     input::{ClientId, FenceOutcome},
     member::{Outbox, peers::roster::Roster},
-    request::{RefusalKind, refused},
-    v2::{FenceOrder, Response},
 };
 use cib::fencing::{Action, Purpose};
+use protocol::{
+    cause::{Cause, THE_CLUSTER},
+    fencing::FenceOrder,
+    ids::{NodeName, Term},
+    request::{RefusalKind, Response, refused},
+};
 use std::collections::BTreeMap;
 
 /// Delay between two attempts to go on, and the time that the fencing daemon gets beyond the time-out of an order.

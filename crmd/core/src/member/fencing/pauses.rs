@@ -5,14 +5,16 @@
 
 use crate::{
     broken::{self, Breakage},
-    ids::{NodeName, Term},
+    entry::Entry,
     invariant::{Checked, ensure},
     member::peers::roster::Roster,
-    pause::{Held, Pause, PauseChange, PauseEvent, PauseEventKind},
-    v2::Entry,
-    view::PauseView,
 };
 use cib::fencing::Action;
+use protocol::{
+    ids::{NodeName, Term},
+    pause::{Held, Pause, PauseChange, PauseEvent, PauseEventKind},
+    view::PauseView,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -77,7 +79,7 @@ impl Pauses {
     /// Whether a pause holds a request against a node.
     pub(crate) fn holds_request(&self, roster: &Roster<'_>, node: &NodeName) -> bool {
         let mut held = self.current.values().flat_map(|p| &p.held);
-        held.any(|h| h.target == *node && h.is_wanted(roster))
+        held.any(|h| h.target == *node && is_wanted(h, roster))
     }
 
     fn begin(&mut self, id: &str, mut pause: Pause) {
@@ -134,13 +136,10 @@ impl PauseEnds {
     }
 }
 
-impl Held {
-    /// Whether the request still applies: its node has neither gone down nor booted since.
-    pub(crate) fn is_wanted(&self, roster: &Roster<'_>) -> bool {
-        let member = roster.nodes.get(&self.target);
-        member.is_some_and(|m| m.is_active())
-            && roster.life_to_end(&self.target) == self.life_number
-    }
+/// Whether a held request still applies: its node has neither gone down nor booted since.
+pub(crate) fn is_wanted(held: &Held, roster: &Roster<'_>) -> bool {
+    let member = roster.nodes.get(&held.target);
+    member.is_some_and(|m| m.is_active()) && roster.life_to_end(&held.target) == held.life_number
 }
 
 /// The pauses at one moment, for reading.
@@ -217,7 +216,7 @@ impl<'a> ActivePauses<'a> {
             held: pause
                 .held
                 .iter()
-                .filter(|h| h.is_wanted(roster))
+                .filter(|h| is_wanted(h, roster))
                 .map(|h| h.target.clone())
                 .collect(),
         });

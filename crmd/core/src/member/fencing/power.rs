@@ -8,14 +8,13 @@
 use super::{evidence::Proofs, pauses::ActivePauses, policy::Policy, sbd::Sbd};
 use crate::{
     broken::{self, Breakage},
-    command::Severity,
-    ids::{NodeName, RaftId},
+    command::{Command, Severity},
     input::DeviceSays,
     invariant::{Checked, ensure},
     member::{Outbox, peers::roster::Roster},
     membership::{HEARD_BEATS, Peer, Reach},
-    v2::Command,
 };
+use protocol::ids::{NodeName, RaftId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Delay before asking again about a node that stays silent, or about which no device has answered; doubled each time.

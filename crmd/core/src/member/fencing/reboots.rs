@@ -7,15 +7,17 @@
 
 use super::{history::FenceHistory, own_orders::AGAIN_MS};
 use crate::{
-    entry::{FenceRecord, Grade},
-    ids::NodeName,
+    entry::Entry,
     input::{DeviceSays, FenceOutcome},
     member::peers::roster::Roster,
-    protocol::compat::orders::power_on_id_for_reboot,
     state::Intent,
-    v2::Entry,
 };
 use cib::fencing::Action;
+use protocol::{
+    cause::power_on_id_for_reboot,
+    fencing::{FenceRecord, Grade},
+    ids::NodeName,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -78,7 +80,7 @@ impl OpenReboots {
                     .retain(|target, open| target != node || life.number <= open.life_number);
             }
             Entry::MemberRemoved { node } => drop(self.0.remove(node)),
-            Entry::MemberJoined(member) => drop(self.0.remove(&member.node)),
+            Entry::MemberAdded(member) => drop(self.0.remove(&member.node)),
             _ => {}
         }
     }

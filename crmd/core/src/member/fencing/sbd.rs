@@ -3,25 +3,22 @@
 //! Writing the message proves nothing. So such a device is used only against a node that is known to run the daemon that obeys it, and
 //! its success is held back until the message wait of the disks has passed.
 
-use super::devices::Devices;
 use crate::{
     broken::{self, Breakage},
-    entry::SbdDaemon,
-    ids::NodeName,
+    entry::{Entry, SbdDaemon},
     input::FenceOutcome,
     member::{
         findings::{Finding, finding},
         peers::roster::Roster,
     },
     status::Statuses,
-    v2::{Entry, FenceOrder},
-    view::WIRING,
 };
 use cib::{
     fencing::{Action, Kind},
     options::fencing,
     value,
 };
+use protocol::{devices::Devices, fencing::FenceOrder, ids::NodeName, view::WIRING};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

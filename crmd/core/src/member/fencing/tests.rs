@@ -1,7 +1,6 @@
 use super::{
     Engine, Record,
     backoff::Backoff,
-    devices::Devices,
     evidence::{Evidence, Proofs, Verdict, Weight},
     lifecycle::{Phase, Report},
     own_orders::{OwnOrders, Sender, Why},
@@ -10,16 +9,20 @@ use super::{
 };
 use crate::{
     attributes::Published,
-    entry::{Grade, Miswiring},
+    command::Command,
+    entry::{Entry, Miswiring},
     input::FenceOutcome,
     member::{
         Outbox,
         fixture::{Scene, life},
     },
     status::{Others, Own},
-    v2::{Command, Entry, FenceOrder},
 };
 use cib::{Element, fencing::Action};
+use protocol::{
+    devices::Devices,
+    fencing::{FenceOrder, Grade},
+};
 
 /// The engine of node a, which has lost b and c.
 struct Bench {

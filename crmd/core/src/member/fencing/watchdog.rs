@@ -7,13 +7,14 @@
 use crate::{
     attributes::Published,
     broken::{self, Breakage},
-    command::Severity,
-    ids::{Life, NodeName},
+    command::{Command, Severity},
     invariant::{Checked, ensure},
     member::{Outbox, peers::roster::Roster, quorum::Quorum},
-    settings::Settings,
     status::HeldStatus,
-    v2::Command,
+};
+use protocol::{
+    ids::{Life, NodeName},
+    settings::Settings,
 };
 
 /// The watchdog is fed this often within its time-out, along with a heartbeat.

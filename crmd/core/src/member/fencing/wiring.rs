@@ -5,25 +5,25 @@
 //! person acknowledges the node's fencing history. The node that has found it out acts on it at once, with or without a quorum;
 //! the log tells all later coordinators.
 
-use super::{
-    devices::{Devices, ids_in},
-    sbd::{Messages, Sbd},
-};
+use super::sbd::{Messages, Sbd};
 use crate::{
     broken::{self, Breakage},
-    command::Severity,
-    entry::{Grade, Miswiring},
-    ids::NodeName,
+    command::{Command, Severity},
+    entry::{Entry, Miswiring},
     input::DeviceSays,
     member::{
         Outbox,
         findings::{Finding, finding},
         peers::roster::Roster,
     },
-    v2::{Command, Entry, FenceOrder},
-    view::WIRING,
 };
 use cib::fencing::Kind;
+use protocol::{
+    devices::{Devices, ids_in},
+    fencing::{FenceOrder, Grade},
+    ids::NodeName,
+    view::WIRING,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Holds of tickets. A ticket is held by the value of `granted` itself, so every grant and every revocation ends the hold.
 
-use crate::ids::NodeName;
 use cib::Element;
+use protocol::ids::NodeName;
 use std::collections::BTreeSet;
 
 /// The value of `granted` that only a hold has. Every reader takes it for false.

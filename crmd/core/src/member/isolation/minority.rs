@@ -4,11 +4,10 @@
 //! wait is limited, because the majority may count on this node's stops (safety.md, 25 and 27).
 
 use crate::{
-    electorate::Majority,
-    history::{self, without_instance},
-    ids::NodeName,
+    history,
     member::{Facts, holds::section},
 };
+use protocol::{action::without_instance, electorate::Majority, ids::NodeName};
 use scheduler::{NoQuorum, graph::Action};
 
 impl Facts {

@@ -3,18 +3,20 @@
 //! It runs the scheduler on its own view (only this node, no quorum) and executes only its own stops and demotes. It
 //! never starts anything. Its first decision also covers the other nodes of its [minority](super::minority).
 
-use super::recovery_without_fencing::stop_ms;
 use crate::{
-    command::{AgentAction, RunId, Severity},
-    document::{self, Standing},
-    history,
-    ids::{Life, NodeName},
+    command::{Command, RunId, Severity},
+    document, history,
     invariant::{Checked, ensure},
     member::{Facts, Outbox, Restraint, fencing::access, view_change::takeover::Takeover},
-    transition::{self, Transition, agent_action},
-    v2::Command,
+    transition::{self, Transition},
 };
 use cib::Element;
+use protocol::{
+    action::{AgentAction, agent_action},
+    ids::{Life, NodeName},
+    standing::{self, Standing},
+    stops::stop_ms,
+};
 use scheduler::{
     Decision, NoQuorum,
     graph::{Action, ActionKind},
@@ -377,11 +379,11 @@ impl Facts {
         let found = arrives.map(|by| history::found(&by, self.me(), self.now.wall_s));
         document::tell_of(&mut cib, self.me(), found.collect());
         if self.permits().must_stop() && self.permits().yields_to_other_side() {
-            return document::without_fencing(shutting_down(cib));
+            return standing::without_fencing(shutting_down(cib));
         }
         if self.identity.is_remote() {
             // Its briefing has no fence device, and with fencing but no device the scheduler stops nothing.
-            return document::without_fencing(cib);
+            return standing::without_fencing(cib);
         }
         match self.access().runs_on_cut_off(self.me()) {
             true => access::past_failed_stops(cib),

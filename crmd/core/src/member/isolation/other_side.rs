@@ -4,15 +4,17 @@
 //! reuniting. It never refuses fencing, because fencing makes certain that the lost node is down.
 
 use crate::{
-    ids::NodeName,
     member::{
         findings::{CERTAIN_MS, Finding, finding},
         peers::roster::Roster,
     },
     state::Replicated,
-    unfenced::{Ground, Stakes, waived},
 };
 use cib::Element;
+use protocol::{
+    ids::NodeName,
+    unfenced::{Ground, Stakes, waived},
+};
 use scheduler::{NoQuorum, Options, view::View};
 
 /// A lost node that has not been fenced, and that may still be running resources in another network partition.

@@ -6,12 +6,12 @@
 use crate::{
     attributes::DoubtList,
     history,
-    ids::{Index, NodeName, Stamp},
     invariant::{Checked, ensure},
     member::Facts,
     transition,
 };
 use cib::Element;
+use protocol::ids::{Index, NodeName, Stamp};
 use std::collections::BTreeMap;
 
 /// The counts by node.

@@ -5,24 +5,22 @@
 //! have ([`super::no_quorum`]) and publishes the result with its status. So a later coordinator need not guess which
 //! configuration the member had when it was cut off.
 //!
-//! The coordinator commits its conclusion, and from then on only that record counts. A cluster below feature level 7 cannot store
-//! the record, so each of its coordinators has to reach the conclusion anew.
+//! The coordinator commits its conclusion, and from then on only that record counts.
 
 use crate::{
-    attributes::WithoutQuorum,
     broken::{self, Breakage},
     command::RunId,
-    history::without_instance,
-    ids::NodeName,
-    level::Level,
     member::Facts,
+};
+use protocol::{
+    action::without_instance,
+    electorate::WithoutQuorum,
+    ids::NodeName,
+    stops::{is_stop, leaves_running, stop_ms},
     unfenced::{Ground, Terms},
     view::Waits,
 };
-use scheduler::{
-    Decision, NoQuorum,
-    graph::{Action, ActionKind},
-};
+use scheduler::{Decision, NoQuorum, graph::Action};
 use std::collections::BTreeSet;
 
 /// Delay while fencing is enabled: the answer is needed only if fencing is disabled later, so several changes can be
@@ -88,42 +86,6 @@ impl Fate {
             Self::StopsBy(at_ms) | Self::ServesSince(at_ms) => Some(at_ms),
             Self::NotWaitedFor | Self::RunsOn => None,
         }
-    }
-}
-
-fn is_stop(action: &Action, node: &str) -> bool {
-    action.kind == ActionKind::Resource
-        && action.operation == "stop"
-        && action.node.as_deref() == Some(node)
-}
-
-/// How long an action may take on a node without a quorum: it executes only its own stops and demotes.
-pub(crate) fn stop_ms(action: &Action, node: &str) -> u64 {
-    let demote = action.operation == "demote" && action.node.as_deref() == Some(node);
-    if !is_stop(action, node) && !demote {
-        return 0;
-    }
-    let timeout = action.attributes.get("CRM_meta_timeout");
-    timeout.and_then(|t| t.parse().ok()).unwrap_or(0)
-}
-
-/// Whether a node that is alone would leave any of the `running` resources running. `decision`: what the scheduler
-/// decided for that case.
-pub(crate) fn leaves_running(
-    policy: NoQuorum,
-    decision: &Decision,
-    node: &str,
-    running: &BTreeSet<&str>,
-) -> bool {
-    let actions = decision.graph.synapses.iter().flat_map(|s| &s.actions);
-    let stops = actions.filter(|a| is_stop(a, node));
-    let stopped = stops.filter_map(|a| Some(without_instance(&a.resource.as_ref()?.id)));
-    let left_alone = decision.left_alone.iter().any(|(at, _)| at == node);
-    match policy {
-        NoQuorum::Freeze | NoQuorum::Ignore => true,
-        // Unpromoted instances may keep running.
-        NoQuorum::Demote => left_alone,
-        NoQuorum::Stop | NoQuorum::Fence => left_alone || !running.is_subset(&stopped.collect()),
     }
 }
 
@@ -321,16 +283,7 @@ impl Facts {
 
     /// Whether the resources of a lost node count as stopped.
     pub(crate) fn is_taken_for_stopped(&self, node: &NodeName) -> bool {
-        if self.state.level() >= Level::SEVEN {
-            return self.state.unproven.ground(node).is_some();
-        }
-        // Below feature level 7, the log does not record the takeover. Only the coordinator keeps probing lost hosts, so the other members
-        // use the conclusion that the coordinator publishes.
-        let coordinator = self.coordinator().filter(|name| *name != self.me());
-        let mut told = coordinator
-            .into_iter()
-            .flat_map(|n| self.statuses().published(n).taken_for_stopped());
-        told.any(|name| name == &**node) || self.reason_to_take_over_without_fencing(node).is_some()
+        self.state.unproven.ground(node).is_some()
     }
 
     /// Whether nothing has to wait for a lost node any more: it must have stopped by now, or its known resources are

@@ -1,13 +1,12 @@
-//! Keeps the [terms](crate::unfenced) on which this cluster takes over without fencing, and tells the tools of them.
+//! Keeps the [terms](protocol::unfenced) on which this cluster takes over without fencing, and tells the tools of them.
 
 use super::possible_starts::PossibleStarts;
 use crate::{
-    level::Level,
     member::{Facts, Local, quorum::chosen},
     state::Replicated,
-    unfenced::{Choice, Stakes, Terms, Times, Told},
 };
 use cib::{Element, options::cluster::TAKEOVER_WITHOUT_FENCING};
+use protocol::unfenced::{Choice, Stakes, Terms, Times, Told};
 use scheduler::{Options, view::View};
 
 /// What is kept for a recovery without fencing.
@@ -23,7 +22,7 @@ impl Replicated {
     /// that is replaced as a whole.
     pub(crate) fn choice_with(&self, cib: &Element) -> Choice {
         let named = chosen(cib, TAKEOVER_WITHOUT_FENCING.name).and_then(Choice::named);
-        let named = named.filter(|_| self.level() >= Level::SIX);
+        let named = named.filter(|_| self.rules().has_takeover_choice);
         named.unwrap_or(self.without_fencing)
     }
 

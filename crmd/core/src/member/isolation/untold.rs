@@ -3,10 +3,8 @@
 //! Such a node cannot notify the other instances. So it lists the operations in its status, and the coordinator sends the notifications
 //! once the quorum is back.
 
-use crate::{
-    attributes::{Attribute, Published, Unannounced},
-    command::AgentAction,
-};
+use crate::attributes::{Attribute, Published, Unannounced};
+use protocol::action::AgentAction;
 
 /// Keeps the list in the node's status until a coordinator has had time to read it.
 #[derive(Clone, Debug, Default)]

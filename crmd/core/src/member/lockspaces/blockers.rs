@@ -3,7 +3,8 @@
 //! Every member keeps these times, because a coordinator that is to be fenced hands over first, and its successor must not wait again.
 
 use super::reports;
-use crate::{ids::NodeName, lockspaces::Epoch, member::Facts};
+use crate::member::Facts;
+use protocol::{ids::NodeName, lockspaces::Epoch};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a member that is heard may take to stop a lockspace, unless twice the failure timeout is longer.

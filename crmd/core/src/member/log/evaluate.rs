@@ -1,15 +1,15 @@
 //! Configuration changes: the leader evaluates them, and the log carries them as patches.
 
-use crate::{
-    ids::{NodeName, RaftId},
-    request::{CibChange, Refusal, RefusalKind, User},
-};
 use cib::{
     Element,
     acl::{self, Rejection},
     addresses::{self, Claim},
     edit::{self, EditError, Operation},
     patch,
+};
+use protocol::{
+    ids::{NodeName, RaftId},
+    request::{CibChange, Refusal, RefusalKind, User},
 };
 use std::collections::BTreeMap;
 
@@ -81,30 +81,37 @@ pub(crate) fn rehearse(cib: &Element, patch: &str, expected: &str) -> Result<(),
     })
 }
 
-impl CibChange {
-    /// Applies this change to a complete document and updates its version counters. `user`: one to whom access control lists may apply.
-    ///
-    /// # Errors
-    /// If the change is refused.
-    fn applied_to(&self, document: &Element, user: Option<&User>) -> Result<Element, Refusal> {
-        let bound = user
-            .filter(|user| acl::binds(document, &user.name))
-            .map(User::subject);
-        if let Some(subject) = &bound {
-            acl::check_size(document, subject, self.xml.len()).map_err(denial)?;
-        }
-        let (section, xpath) = (self.section.as_deref(), self.xpath.as_deref());
-        let operation =
-            Operation::from_parts(&self.action, section, xpath, &self.xml, self.allow_create)
-                .map_err(refusal)?;
-        let Some(subject) = bound else {
-            return edit::apply(document, &operation).map_err(refusal);
-        };
-        acl::apply(document, &operation, &subject).map_err(|rejection| match rejection {
-            Rejection::Edit(error) => refusal(error),
-            Rejection::Denied(denied) => denial(denied),
-        })
+/// Applies a change to a complete document and updates its version counters. `user`: one to whom access control lists may apply.
+///
+/// # Errors
+/// If the change is refused.
+fn applied_to(
+    change: &CibChange,
+    document: &Element,
+    user: Option<&User>,
+) -> Result<Element, Refusal> {
+    let bound = user
+        .filter(|user| acl::binds(document, &user.name))
+        .map(User::subject);
+    if let Some(subject) = &bound {
+        acl::check_size(document, subject, change.xml.len()).map_err(denial)?;
     }
+    let (section, xpath) = (change.section.as_deref(), change.xpath.as_deref());
+    let operation = Operation::from_parts(
+        &change.action,
+        section,
+        xpath,
+        &change.xml,
+        change.allow_create,
+    )
+    .map_err(refusal)?;
+    let Some(subject) = bound else {
+        return edit::apply(document, &operation).map_err(refusal);
+    };
+    acl::apply(document, &operation, &subject).map_err(|rejection| match rejection {
+        Rejection::Edit(error) => refusal(error),
+        Rejection::Denied(denied) => denial(denied),
+    })
 }
 
 fn denial(denied: acl::Denied) -> Refusal {
@@ -123,7 +130,7 @@ pub(crate) fn changed(
     change: &CibChange,
     user: Option<&User>,
 ) -> Result<Element, Refusal> {
-    let mut new = change.applied_to(cib, user)?;
+    let mut new = applied_to(change, cib, user)?;
     keep_tickets(cib, &mut new);
     if one_entry_for_each_node(cib).is_ok() {
         one_entry_for_each_node(&new)?;
@@ -379,7 +386,7 @@ mod tests {
         assert!(refusal.text.contains("with the id 5"), "{}", refusal.text);
 
         // A document that already violated this rule can still be changed, not least to repair it.
-        let twice = stale.applied_to(&new, None).unwrap();
+        let twice = applied_to(&stale, &new, None).unwrap();
         let set = r#"<cluster_property_set id="s"/>"#;
         assert!(changed(&twice, &change("create", "crm_config", set)).is_ok());
     }

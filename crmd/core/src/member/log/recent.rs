@@ -1,6 +1,6 @@
 //! A limited list of the latest requests, with a value for each.
 
-use crate::ids::RequestId;
+use protocol::ids::RequestId;
 use std::{
     collections::{BTreeMap, VecDeque},
     fmt,

@@ -1,10 +1,7 @@
 //! Keeps the history of who did what, as a part of the replicated state.
 
-use crate::{
-    record::{Record, RecordKind},
-    state::Replicated,
-    v2::History,
-};
+use crate::state::Replicated;
+use protocol::record::{History, Record, RecordKind};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 

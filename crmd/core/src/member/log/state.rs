@@ -10,23 +10,28 @@ mod proven;
 mod unproven;
 
 use super::records::Records;
-pub use crate::entry::FenceRecord;
+use crate::{
+    broken::{self, Omission},
+    stored::{
+        entries,
+        rules::Rules,
+        snapshots::{acknowledged_by_time, complete_confirmations},
+    },
+};
 pub(crate) use briefing::RESOURCE_NAMES;
 use lockspaces::Lockspaces;
 pub(crate) use lockspaces::node_id;
+use protocol::fencing::FenceRecord;
 use proven::Proven;
 use unproven::TakeoversWithoutFencing;
 
 use crate::{
-    entry::{Grade, Member, Worth},
+    entry::{Entry, Worth},
     evaluate, history,
-    ids::{Index, Life, NodeName, RaftId, RequestId},
-    level::Level,
-    lockspaces::Epoch,
     member::{
         fencing::{
-            access::CutOff, delays::Delays, devices::Devices, fence_times::FenceTimes,
-            reboots::OpenReboots, sbd::SbdDaemons, wiring::Blamed,
+            access::CutOff, delays::Delays, fence_times::FenceTimes, reboots::OpenReboots,
+            sbd::SbdDaemons, wiring::Blamed,
         },
         view_change::{lineage::Lineage, sides::Takeovers},
     },
@@ -34,10 +39,17 @@ use crate::{
     recent::Recent,
     status::HeldStatus,
     tolerance::Tolerance,
-    unfenced::Choice,
-    v2::Entry,
 };
 use cib::{Element, fencing::Action};
+use protocol::{
+    devices::Devices,
+    fencing::Grade,
+    ids::{Index, Life, NodeName, RaftId, RequestId},
+    level::Level,
+    lockspaces::Epoch,
+    member::Member,
+    unfenced::Choice,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -168,7 +180,7 @@ pub struct Replicated {
     pub fencing: VecDeque<FenceRecord>,
     /// What each success in that history has shown.
     proven: Proven,
-    /// When the fencing of a node was last acknowledged, in seconds since the epoch. Older releases go by this.
+    /// When the fencing of a node was last acknowledged, in seconds since the epoch. Snapshots hold this in place of `acknowledged`, where both say the same.
     pub fencing_seen: BTreeMap<NodeName, i64>,
     /// The intents of the records that had ended when they were acknowledged, and are no longer shown.
     acknowledged: BTreeSet<String>,
@@ -184,7 +196,7 @@ pub struct Replicated {
     pub(crate) delays: Delays,
     /// The reboots that have yet to switch their target on.
     pub(crate) reboots: OpenReboots,
-    /// The cluster was created at feature level 5 or later, so it waits longer at a cold start.
+    /// The cluster waits longer at a cold start. The rules at its creation have decided that.
     pub(crate) waits_out_deadtime: bool,
     /// Requests already carried out, oldest first.
     recent: Recent<()>,
@@ -202,7 +214,7 @@ pub struct Replicated {
     pub(crate) sbd: SbdDaemons,
     /// The members that have not been unfenced since a device took their access away.
     pub(crate) cut_off: CutOff,
-    /// The members at the time when the level became 3, in the order of their names.
+    /// The members at the time when their positions were fixed, in the order of their names.
     pub(crate) fixed_positions: Vec<RaftId>,
     /// `last-man-standing` is false.
     pub(crate) plain_majority: bool,
@@ -348,9 +360,11 @@ impl Replicated {
         self.apply_meant(index, meant.as_ref().unwrap_or(entry))
     }
 
-    /// What the next entry means, if it has the form of an earlier feature level.
+    /// What the next entry means, if it has an earlier form.
     pub(crate) fn meaning_of(&self, index: Index, entry: &Entry) -> Option<Entry> {
-        entry.meant(|node| !self.members.contains_key(node) && self.takeovers.ends(index, node))
+        entries::present_form(entry, |node| {
+            !self.members.contains_key(node) && self.takeovers.ends(index, node)
+        })
     }
 
     /// Applies an entry that has no earlier form.
@@ -396,7 +410,8 @@ impl Replicated {
             Entry::FeatureLevel { level } => {
                 self.fix_positions(*level);
                 self.level = self.level.max(*level);
-                self.waits_out_deadtime |= *level >= Level::FIVE && self.last_raft_id == 0;
+                self.waits_out_deadtime |=
+                    Rules::at(*level).waits_out_deadtime && self.last_raft_id == 0;
             }
             Entry::Tolerance { after, tolerance } if *after == self.tolerance.1 => {
                 self.tolerance = (*tolerance, index);
@@ -411,15 +426,11 @@ impl Replicated {
             Entry::Recorded { request, .. } => {
                 self.take_once(std::slice::from_ref(request), entry);
             }
-            Entry::MemberJoined(member) => self.add_member(&member.clone().into()),
-            Entry::MemberReaddressed(member)
-                if self.name_of(member.raft_id) == Some(&member.node) =>
-            {
-                self.add_member(&member.clone().into());
+            Entry::MemberAdded(member) => self.add_member(member),
+            Entry::MemberMoved(member) if self.name_of(member.raft_id) == Some(&member.node) => {
+                self.add_member(member);
             }
-            // `MemberAdded` and `MemberMoved` never get here, because they are first converted to `MemberJoined` and `MemberReaddressed`. A
-            // `MemberReaddressed` gets here only if its node is no longer a member, and is then ignored.
-            Entry::MemberReaddressed(_) | Entry::MemberAdded(_) | Entry::MemberMoved(_) => {}
+            Entry::MemberMoved(_) => {}
             Entry::MemberRemoved { node } => {
                 if let Some(gone) = self.members.remove(node) {
                     self.witnesses.remove(&gone.member.raft_id);
@@ -469,6 +480,7 @@ impl Replicated {
                     device: String::new(),
                     by: None,
                     at_s: *deadline_s,
+                    proven: None,
                 });
                 self.intents.insert(intent.clone(), new);
             }
@@ -491,7 +503,7 @@ impl Replicated {
                     worth: worth.clone(),
                     index,
                 });
-                if self.level >= Level::FIVE {
+                if self.rules().records_delays {
                     self.delays = Delays::of(&self.cib);
                 }
             }
@@ -538,6 +550,11 @@ impl Replicated {
         self.level
     }
 
+    /// The rules by which the next entry is applied.
+    pub(crate) fn rules(&self) -> Rules {
+        Rules::at(self.level)
+    }
+
     /// The place of the last applied entry.
     pub(crate) fn position(&self) -> Epoch {
         Epoch {
@@ -577,7 +594,7 @@ impl Replicated {
             .map(|cib| (evaluate::digest(&cib), cib))
         {
             Ok((own, cib)) if own == digest => {
-                if self.level >= Level::FIVE {
+                if self.rules().keeps_fence_times {
                     self.fence_times.follow_secrets(&self.cib, &cib);
                 }
                 (self.digest, self.cib) = (own, cib);
@@ -691,9 +708,11 @@ impl Replicated {
             state.ended = state.ended.max(*life_number);
             state.detached.clear();
             let id = node_id(state.member.raft_id);
-            if Devices::of(&self.cib).has_ended_writes(device, *proven) {
+            if Devices::of(&self.cib).has_ended_writes(device, *proven)
+                || broken::omits(Omission::NetworkCutReleasesLocks)
+            {
                 // A machine that has taken the name of a member proves nothing about that member.
-                let is_meant = |it: &crate::lockspaces::Member| match Some(it.id) == id {
+                let is_meant = |it: &protocol::lockspaces::Member| match Some(it.id) == id {
                     true => it.life.number <= *life_number,
                     false => is_word,
                 };
@@ -709,8 +728,9 @@ impl Replicated {
             device: device.clone(),
             by: by.clone(),
             at_s: *at_s,
+            proven: None,
         };
-        if self.level >= Level::THREE {
+        if self.rules().tracks_access {
             self.cut_off.note(&self.cib, &record);
         }
         self.acknowledged.remove(intent);
@@ -910,29 +930,15 @@ impl Replicated {
             lockspaces: s.lockspaces,
         };
         state.sort_members();
-        state.proven.complete(&state.fencing, &state.cib);
+        complete_confirmations(&mut state.proven.0, &state.fencing, &state.cib);
         Ok(state)
     }
-}
-
-/// The intents of the records that count as acknowledged in a snapshot that has only times.
-fn acknowledged_by_time(
-    fencing: &VecDeque<FenceRecord>,
-    seen_s: &BTreeMap<NodeName, i64>,
-) -> BTreeSet<String> {
-    let ended = fencing.iter().filter(|record| record.result.is_some());
-    let seen = ended.filter(|r| {
-        seen_s
-            .get(&r.target)
-            .is_some_and(|seen_s| r.at_s <= *seen_s)
-    });
-    seen.map(|record| record.intent.clone()).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entry::Ports;
+    use protocol::member::Ports;
 
     fn life(number: u64) -> Life {
         Life {

@@ -8,21 +8,17 @@
 
 use crate::{
     command::Severity,
-    entry::Member,
-    ids::NodeName,
     invariant::{Checked, ensure},
-    level::Level,
     member::{
         Outbox,
         findings::{CERTAIN_MS, Finding, finding},
         peers::roster::Roster,
     },
     membership::HEARD_BEATS,
-    message::PeerIdentity,
+    message::{Beat, PeerIdentity},
     state::Replicated,
-    v2::Beat,
-    view::ADDRESSES_WAIT,
 };
+use protocol::{ids::NodeName, member::Member, view::ADDRESSES_WAIT};
 use std::collections::BTreeMap;
 
 /// What the other members have said about their addresses since this daemon started.
@@ -71,7 +67,7 @@ impl Greetings {
         self.changes += 1;
     }
 
-    /// Handles a greeting. An older program names no `member`: it is where the log says. Returns whether a heartbeat
+    /// Handles a greeting. A caller that names no `member` is where the log says. Returns whether a heartbeat
     /// is to be sent at once: if another daemon answers it, that daemon was alive after the greeting.
     pub(crate) fn greeted(
         &mut self,
@@ -246,11 +242,6 @@ impl Observed<'_> {
 
     /// Why the log cannot take these addresses, and what to do about it.
     pub(crate) fn objection_to(&self, member: &Member) -> Option<String> {
-        if self.log.level() < Level::TWO {
-            let text = "the edit waits for the feature level: upgrade and start the members that hold it back (systole \
-                        cluster status); until then, keep the recorded addresses";
-            return Some(text.to_owned());
-        }
         let mut claimed = cib::addresses::claimed(&self.log.cib);
         let claim = claimed.find(|c| member.addresses.iter().any(|a| c.is_of(a)))?;
         Some(format!(

@@ -6,15 +6,16 @@
 
 use crate::{
     attributes::Attribute,
+    entry::Entry,
     history,
-    ids::{Life, NodeName, Now},
     input::AgentOutcome,
     member::Outbox,
+    message::Beat,
     state::Replicated,
     status::{HeldStatus, Others, Own},
-    v2::{Beat, Entry},
 };
 use cib::Element;
+use protocol::ids::{Life, NodeName, Now};
 use std::{borrow::Cow, collections::BTreeMap};
 
 /// A wall clock that deviates from the monotonic one by this much was set. Less may come from rounding.

@@ -1,17 +1,16 @@
 //! Members tell each other which feature level their programs support (safety.md, 30).
 //!
-//! What a daemon says holds for its own incarnation only: an older program that replaces it finds the attribute in the
-//! journal, and publishes it without knowing what it means.
+//! What a daemon says holds for its own incarnation only: another program that replaces it finds the attribute in the
+//! journal, and publishes it before its own.
 
-use crate::{ids::NodeName, level::Level, member::peers::roster::Roster, status::Statuses};
+use crate::{member::peers::roster::Roster, status::Statuses};
+use protocol::{ids::NodeName, level::Level};
 
 /// Borrowed state for looking up the highest feature level that each member has announced that it supports.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Levels<'a> {
     pub(crate) roster: Roster<'a>,
     pub(crate) statuses: Statuses<'a>,
-    /// The highest feature level that this node supports, and announces to the other members.
-    pub(crate) supports: Level,
 }
 
 impl Levels<'_> {
@@ -19,7 +18,7 @@ impl Levels<'_> {
     /// with any version.
     pub(crate) fn supported_by(&self, node: &NodeName) -> Option<u32> {
         if node == self.roster.me() {
-            return Some(self.supports.number());
+            return Some(Level::SUPPORTED.number());
         }
         let daemon = self
             .roster
@@ -29,7 +28,6 @@ impl Levels<'_> {
         if status.stamp.life != daemon.life || status.stamp.incarnation != daemon.incarnation {
             return None;
         }
-        let level = status.published().supports(daemon.incarnation);
-        Some(level.unwrap_or(Level::ONE.number()))
+        status.published().supports(daemon.incarnation)
     }
 }

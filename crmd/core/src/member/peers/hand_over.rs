@@ -4,11 +4,10 @@
 //! them in turn.
 
 use crate::{
-    command::Severity,
-    ids::NodeName,
+    command::{Command, Severity},
     member::{Outbox, peers::roster::Roster},
-    v2::Command,
 };
+use protocol::ids::NodeName;
 use std::collections::BTreeSet;
 
 /// Minimum time between two hand-overs.
@@ -56,7 +55,8 @@ impl HandOver {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Identity, entry::Member, ids::Now, member::Facts, settings::Settings};
+    use crate::{Identity, member::Facts};
+    use protocol::{ids::Now, member::Member, settings::Settings};
 
     #[test]
     fn everybody_is_asked_in_turn() {
@@ -64,11 +64,11 @@ mod tests {
             node: name.into(),
             raft_id,
             addresses: Vec::new(),
-            ports: crate::entry::Ports::default(),
+            ports: protocol::member::Ports::default(),
         };
         let identity = Identity {
             node: "b".into(),
-            life: crate::ids::Life::default(),
+            life: protocol::ids::Life::default(),
             incarnation: 1,
             version: String::new(),
             member: member("b", 2),
@@ -76,7 +76,7 @@ mod tests {
         let moment = |mono_ms| Now { mono_ms, wall_s: 0 };
         let mut node = Facts::new(identity, Settings::default(), moment(10_000));
         for (raft_id, name) in (1..).zip(["a", "b", "c"]) {
-            let added = crate::v2::Entry::MemberAdded(member(name, raft_id));
+            let added = crate::entry::Entry::MemberAdded(member(name, raft_id));
             node.state.apply_entry(raft_id, &added);
         }
         let all: BTreeSet<NodeName> = node.state.members.keys().cloned().collect();

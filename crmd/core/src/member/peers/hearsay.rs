@@ -6,10 +6,10 @@
 use super::roster::Roster;
 use crate::{
     broken::{self, Breakage},
-    ids::NodeName,
     membership::HEARD_BEATS,
-    v2::Message,
+    message::Message,
 };
+use protocol::ids::NodeName;
 use std::collections::BTreeMap;
 
 /// What other members have said about each node.

@@ -1,12 +1,13 @@
 //! Leaving: a member that shuts down or restarts its daemon (safety.md, 14).
 
 use crate::{
-    ids::NodeName,
     input::ClientId,
     member::{Outbox, peers::roster::Roster},
-    request::{RefusalKind, refused},
     status::{HeldStatus, Statuses},
-    v2::Response,
+};
+use protocol::{
+    ids::NodeName,
+    request::{RefusalKind, Response, refused},
 };
 
 /// How long the consent to a departure lasts while the node is not leaving. The command that asked for it may have been killed.

@@ -11,16 +11,17 @@ mod stalls;
 
 use crate::{
     broken::{self, Breakage},
-    command::Severity,
-    ids::{Life, NodeName, RaftId, Stamp, Term},
+    command::{Command, Severity},
     input::HostFinding,
     invariant::{Checked, ensure},
-    message::PeerIdentity,
-    settings::Settings,
+    message::{Beat, Message, PeerIdentity},
     tolerance::Tolerance,
-    v2::{Beat, Command, Message},
 };
 use lateness::Lateness;
+use protocol::{
+    ids::{Life, NodeName, RaftId, Stamp, Term},
+    settings::Settings,
+};
 use stalls::Stalls;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,15 +1,15 @@
 //! The position of each member in the node list that other programs read. fence_scsi makes a node's key on the shared disks
 //! from it, so a position must never change, and never pass to another member.
 //!
-//! Before feature level 3, members are numbered by name, as older releases do. When the level is raised they keep those numbers.
+//! At the beginning of an old log, members are numbered by name. They keep those numbers when the positions are fixed.
 //! A later member is numbered by its Raft id, which is higher than all of them.
 
-use crate::{
+use crate::{member::log::state::Replicated, stored::rules::Rules};
+use cib::Element;
+use protocol::{
     ids::{NodeName, RaftId},
     level::Level,
-    member::log::state::Replicated,
 };
-use cib::Element;
 use std::collections::BTreeMap;
 
 /// The first position of a remote node. A key has four hexadecimal digits for the position.
@@ -34,7 +34,7 @@ impl Replicated {
 
     /// Must be called before the cluster's level becomes `level`.
     pub(crate) fn fix_positions(&mut self, level: Level) {
-        if level >= Level::THREE {
+        if Rules::at(level).fixes_positions {
             self.fixed_positions = self.numbered_by_name();
         }
     }
@@ -42,22 +42,22 @@ impl Replicated {
     /// Returns why this node can be neither added nor removed now: that would change the keys of other nodes.
     pub(crate) fn would_change_keys(&self, node: &NodeName) -> Option<String> {
         let next = self.members.keys().find(|other| *other > node);
-        let moved = next.filter(|_| self.level() < Level::THREE)?;
+        let moved = next.filter(|_| !self.rules().fixes_positions)?;
         let device = self
             .cib
             .descendants()
             .find(|e| has_keys_by_position(e))?
             .id()?;
         Some(format!(
-            "adding or removing {node} would change the key by which {device} fences {moved}: first upgrade all members, \
+            "adding or removing {node} would change the key by which {device} fences {moved}: first start all members, \
              or give {device} the parameter key_value=hash"
         ))
     }
 
     fn numbered_by_name(&self) -> Vec<RaftId> {
-        match self.level() < Level::THREE {
-            true => self.members.values().map(|m| m.member.raft_id).collect(),
-            false => self.fixed_positions.clone(),
+        match self.rules().fixes_positions {
+            true => self.fixed_positions.clone(),
+            false => self.members.values().map(|m| m.member.raft_id).collect(),
         }
     }
 }
@@ -73,10 +73,8 @@ fn has_keys_by_position(device: &Element) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        entry::{Member, Ports},
-        v2::Entry,
-    };
+    use crate::entry::Entry;
+    use protocol::member::{Member, Ports};
 
     /// Plays `+NODE`, `-NODE` and feature levels, with a restart after each, and returns the positions.
     fn after(steps: &str) -> String {

@@ -1,6 +1,6 @@
 //! What the core knows about Raft: who leads and who votes. The shell runs Raft itself.
 
-use crate::ids::{Index, NodeName, RaftId, Term};
+use protocol::ids::{Index, NodeName, RaftId, Term};
 use std::collections::BTreeSet;
 
 /// The last state that Raft reported.

@@ -2,13 +2,14 @@
 
 use crate::{
     attributes,
-    ids::NodeName,
     journal::JournalRecord,
-    message::NodeStatus,
-    request::{RefusalKind, refused},
-    v2::{Beat, Message, Request, Response},
+    message::{Beat, Message, NodeStatus},
 };
 use cib::{Element, options};
+use protocol::{
+    ids::NodeName,
+    request::{RefusalKind, Request, Response, refused},
+};
 
 /// The most that the entry of a remote node may grow to by its own changes.
 const MOST_BYTES: usize = 16 * 1024;
@@ -16,7 +17,7 @@ const MOST_BYTES: usize = 16 * 1024;
 /// Returns a remote node's message without what it may not say, unless nothing is left of it.
 pub(crate) fn accepted(from: &NodeName, message: Message) -> Option<Message> {
     Some(match message {
-        Message::Heartbeat(beat) => Message::Heartbeat(Beat {
+        Message::Beat(beat) => Message::Beat(Beat {
             coordinator: beat.coordinator.filter(|node| node != from),
             heard: Default::default(),
             lease_ms: 0,

@@ -4,14 +4,11 @@ use super::{
     hearsay::Hearsay,
     membership::{Membership, Reach},
 };
-use crate::{
+use crate::{generation, member::Identity, message::PeerIdentity, state::MemberState};
+use protocol::{
     electorate::Majority,
-    generation,
     ids::{NodeName, RaftId, Stamp},
-    member::Identity,
-    message::PeerIdentity,
     settings::Settings,
-    state::MemberState,
 };
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,9 +1,7 @@
 //! Nodes that this daemon has never heard. After a power failure they may just be slower to boot (safety.md, 21).
 
-use crate::{
-    ids::{Life, NodeName},
-    member::peers::{raft_view::Raft, roster::Roster, timeouts::MembershipTimeouts},
-};
+use crate::member::peers::{raft_view::Raft, roster::Roster, timeouts::MembershipTimeouts};
+use protocol::ids::{Life, NodeName};
 
 /// How far the start of this daemon has come.
 #[derive(Clone, Debug, Default)]

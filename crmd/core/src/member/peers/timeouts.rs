@@ -6,10 +6,10 @@
 use crate::{
     broken::{self, Breakage},
     member::peers::roster::Roster,
-    settings::Settings,
     state::Replicated,
 };
 use cib::options::cluster::DC_DEADTIME;
+use protocol::settings::Settings;
 use scheduler::Options;
 use std::collections::BTreeMap;
 

@@ -3,7 +3,8 @@
 //! its vote after a while.
 
 use super::roster::Roster;
-use crate::{ids::NodeName, membership::Reach};
+use crate::membership::Reach;
+use protocol::ids::NodeName;
 
 impl Roster<'_> {
     /// Whether this member is a witness.

@@ -10,15 +10,12 @@ mod hooks;
 
 pub use crate::command::Call;
 use crate::{
-    confirmation::Confirmation,
-    entry::Grade,
     history::{effective_rc, status_code},
-    ids::NodeName,
     input::{AgentOutcome, ExecStatus},
-    view::Concern,
 };
 use cib::{Element, fencing::Action, value};
 pub(crate) use hooks::Alerts;
+use protocol::{confirmation::Confirmation, fencing::Grade, ids::NodeName, view::Concern};
 use std::{collections::BTreeMap, fmt::Write};
 
 /// Time-out for an agent unless its `timeout` says otherwise.

@@ -1,13 +1,13 @@
 //! Finds out for which node the locks of shared file systems wait, why, and what a person can do.
 
-use crate::{
+use crate::member::{
+    Facts,
+    findings::{CERTAIN_MS, Finding, LASTING_MS, finding},
+    lockspaces::report_of,
+};
+use protocol::{
     ids::NodeName,
     lockspaces::{KERNEL_PORT, PLOCK_PORT, Troubles},
-    member::{
-        Facts,
-        findings::{CERTAIN_MS, Finding, LASTING_MS, finding},
-        lockspaces::report_of,
-    },
 };
 
 const KIND: &str = "locks";

@@ -7,12 +7,14 @@
 use super::alerts::Alerts;
 use crate::{
     command::{ProposalId, Severity},
-    ids::{Index, NodeName},
     member::{
         Facts, Outbox,
         fencing::watchdog::Watchdog,
         findings::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
     },
+};
+use protocol::{
+    ids::{Index, NodeName},
     request::PRIVATE,
     view::{Alone, Concern, MISSING_SECRETS},
 };
@@ -282,7 +284,7 @@ pub(crate) fn troubles_of_host(facts: &Facts, watchdog: &Watchdog) -> Vec<Findin
         );
         found.push(
             finding(
-                crate::view::QUARANTINE,
+                protocol::view::QUARANTINE,
                 me,
                 CERTAIN_MS,
                 what,

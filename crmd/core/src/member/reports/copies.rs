@@ -1,9 +1,9 @@
 //! Turns the problems that agents report of this node's copies into concerns.
 
-use crate::{
+use crate::member::findings::{Finding, SLOW_MS, finding};
+use protocol::{
     copies::{CONCERN, Report},
     ids::NodeName,
-    member::findings::{Finding, SLOW_MS, finding},
 };
 use std::collections::BTreeMap;
 

@@ -12,7 +12,7 @@ impl Facts {
     pub(crate) fn unstorable(&self) -> Option<String> {
         let trouble = self.storage_trouble.as_ref()?;
         let me = self.me();
-        let better = |n: &crate::ids::NodeName| {
+        let better = |n: &protocol::ids::NodeName| {
             n != me && self.membership.is_up(n) && !self.storage_fails(n)
         };
         let text =

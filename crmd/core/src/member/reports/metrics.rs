@@ -3,13 +3,12 @@
 //! Counting costs one addition per event; everything else is calculated only on request.
 
 use crate::{
+    entry::Entry,
     history,
-    ids::NodeName,
     member::{Facts, Local},
-    v2::Entry,
-    view::NodeView,
 };
 use cib::Element;
+use protocol::{ids::NodeName, view::NodeView};
 use std::collections::BTreeMap;
 
 /// Totals for one kind of operation with one result.

@@ -1,7 +1,7 @@
 //! Dampened attributes (`attrd_updater --delay`): a change takes effect only once the value has been stable for a
 //! while, so that a gateway that is briefly unreachable does not move resources.
 
-use crate::{ids::NodeName, v2::Request};
+use protocol::{ids::NodeName, request::Request};
 use std::collections::BTreeMap;
 
 /// The latest value of each waiting attribute, and when it takes effect.

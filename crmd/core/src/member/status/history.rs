@@ -3,11 +3,9 @@
 //! It has one entry for the last one-off operation, one for the last failure, and one for each recurring operation and
 //! each half of a live migration. The entry with the highest call-id is the newest.
 
-use crate::{
-    command::AgentAction,
-    input::{AgentOutcome, ExecStatus},
-};
+use crate::input::{AgentOutcome, ExecStatus};
 use cib::{Element, Word};
+use protocol::action::AgentAction;
 use std::collections::BTreeMap;
 
 /// Feature set of the entries (that of Pacemaker 3.0.2).
@@ -57,7 +55,7 @@ pub(crate) const MACHINE: &str = "container";
 /// One that cannot be read is not absent: the resource may be running. It becomes a failed probe, so that the resource is
 /// stopped there before it starts anywhere, and the tools show why.
 pub(crate) fn read(resource: Option<&str>, xml: &str) -> Element {
-    // Members of feature level 1 write the control characters of an agent's reason as they are.
+    // Old journals and logs hold the control characters of an agent's reason as they are.
     let read = Element::parse(xml).or_else(|_| Element::parse(&cib::text::for_xml(xml)));
     read.unwrap_or_else(|error| {
         let (start_tag, _) = xml.split_once('>').unwrap_or_default();
@@ -390,11 +388,6 @@ fn operation(run: &Execution<'_>, id: &str) -> Element {
         entry.set_attr(name, value);
     }
     entry
-}
-
-/// A resource's name without its instance number.
-pub(crate) fn without_instance(resource: &str) -> &str {
-    resource.split(':').next().unwrap_or(resource)
 }
 
 #[cfg(test)]

@@ -3,18 +3,16 @@
 
 use crate::{
     attributes::Attribute,
-    command::AgentAction,
-    entry::Grade,
-    ids::NodeName,
+    entry::Entry,
     journal::JournalRecord,
     member::{
         Local,
         cycle::{carriers::Surroundings, executor::Departure, free_addresses},
     },
     transition::Transition,
-    v2::Entry,
 };
 use cib::agents::{Agent, Capability};
+use protocol::{action::AgentAction, fencing::Grade, ids::NodeName};
 use scheduler::graph::Action;
 use std::collections::BTreeSet;
 

@@ -2,12 +2,9 @@
 
 use crate::{
     attributes::Attribute,
-    command::Severity,
-    electorate::Majority,
-    entry::Grade,
-    ids::NodeName,
+    command::{Command, Severity},
+    entry::Entry,
     input::{ClientId, DeviceSays, FenceOutcome},
-    level::Level,
     member::{
         Facts, Local,
         fencing::{
@@ -19,14 +16,18 @@ use crate::{
         peers::roster::Roster,
     },
     membership::Event,
-    message::Proof,
+    message::{Beat, Message, Proof},
     pauses::PauseEnds,
-    protocol::compat::orders::power_on_id_for_reboot,
-    request::{RefusalKind, refused},
-    v2::{Beat, Command, Entry, FenceOrder, Message, Response},
-    view::Alone,
 };
 use cib::fencing::{Action, Kind, Purpose};
+use protocol::{
+    cause::power_on_id_for_reboot,
+    electorate::Majority,
+    fencing::{FenceOrder, Grade},
+    ids::NodeName,
+    request::{RefusalKind, Response, refused},
+    view::Alone,
+};
 use std::collections::BTreeSet;
 
 impl Local {
@@ -334,7 +335,7 @@ impl Local {
     }
 
     fn ask_hearers(&mut self, node: &NodeName, hearers: &[NodeName]) {
-        if hearers.is_empty() || self.facts.state.level() < Level::TWO {
+        if hearers.is_empty() {
             return;
         }
         let (ms, pause_ms) = (

@@ -3,23 +3,21 @@
 
 use crate::{
     attributes::Attribute,
+    command::Command,
     history,
-    ids::NodeName,
-    level::Level,
     member::{Local, Restraint},
-    v2::{Command, Message},
+    message::Message,
 };
 use cib::Element;
+use protocol::{ids::NodeName, level::Level};
 
 impl Local {
-    /// Publishes the level that this daemon supports. Programs of level 1 say nothing.
+    /// Publishes the level that this daemon supports.
     pub(crate) fn tell_supported_level(&mut self) {
-        if self.facts.supports > Level::ONE {
-            self.publish(Attribute::Supports(
-                self.facts.supports,
-                self.facts.identity.incarnation,
-            ));
-        }
+        self.publish(Attribute::Supports(
+            Level::SUPPORTED,
+            self.facts.identity.incarnation,
+        ));
     }
 
     /// Announces a planned restart, so that the others do not treat this daemon as lost before the grace period for a
@@ -92,14 +90,20 @@ impl Local {
     pub(crate) fn may_go_unasked(&self) -> bool {
         let facts = &self.facts;
         let member = facts.state.members.get(facts.me());
-        let wait_ms = match member.is_some_and(|m| m.is_active_in(&facts.identity.life)) {
+        let is_admitted = member.is_some_and(|m| m.is_active_in(&facts.identity.life));
+        let wait_ms = match is_admitted {
             true => facts.settings.request_timeout_ms,
             false => 0,
         };
         let unheard = !facts.has_lease() && facts.ms() >= self.leavers.left_alone_ms() + wait_ms;
         let has_ended = facts.permits().has(Restraint::LifeEnded)
             && !crate::member::lockspaces::are_open(facts);
-        !facts.may_run_here() && (unheard || has_ended)
+        // No coordinator admits a node while the level is too low, so none has to record that it leaves.
+        let is_unknown = !facts.permits().may_manage()
+            && facts.raft.has_started()
+            && member.is_some()
+            && !is_admitted;
+        !facts.may_run_here() && (unheard || has_ended || is_unknown)
             || unheard
                 && facts
                     .quorum()

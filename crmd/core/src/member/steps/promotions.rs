@@ -1,7 +1,8 @@
 //! Remembers what was promoted in lives that have ended, because the next coordinator must know it (safety.md, 8).
 
-use crate::{attributes::Attribute, history, ids::NodeName, member::Local, message::NodeStatus};
+use crate::{attributes::Attribute, history, member::Local, message::NodeStatus};
 use cib::Element;
+use protocol::ids::NodeName;
 use std::collections::BTreeSet;
 
 impl Local {

@@ -1,13 +1,11 @@
 //! Answers the requests of local clients that this node can handle by itself, without forwarding them to the coordinator.
 
-use crate::{
-    command::Severity,
-    executor::evaluated,
+use crate::{command::Severity, entry::Entry, executor::evaluated, member::Local};
+use protocol::{
+    fencing::{FenceRecord, LeftOff},
     ids::NodeName,
-    member::Local,
-    protocol::compat::reports,
-    request::PRIVATE,
-    v2::{Entry, FenceRecord, LeftOff, Reports, Request, Response},
+    reports::{self, Reports},
+    request::{PRIVATE, Request, Response},
     view::NodeView,
 };
 

@@ -3,12 +3,13 @@
 use crate::{
     command::Severity,
     member::{Facts, Local, Restraint},
-    request::{RefusalKind, refused},
-    sides::{Report, Speaker},
     status::HeldStatus,
-    v2::{Request, Response},
 };
 use cib::Element;
+use protocol::{
+    request::{RefusalKind, Request, Response, refused},
+    sides::{Report, Speaker},
+};
 
 impl Local {
     /// Follows whether this node's side serves.

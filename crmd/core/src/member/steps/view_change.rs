@@ -3,10 +3,9 @@
 use crate::{
     Successor,
     attributes::Attribute,
-    command::Severity,
-    entry::{self, Grade},
+    command::{Command, Severity},
+    entry,
     generation::Position,
-    ids::{Index, NodeName, RaftId},
     input::DeviceSays,
     member::{
         Local, Restraint,
@@ -14,12 +13,16 @@ use crate::{
         holds::carried,
         view_change::{self, by_order, decide::Decision, pending, reinstalled},
     },
-    message::Proof,
+    message::{Message, Proof},
     state::MemberState,
-    v2::{Command, Message, Request},
-    view::{Alone, TakeoverView},
 };
 use cib::fencing::Action;
+use protocol::{
+    fencing::Grade,
+    ids::{Index, NodeName, RaftId},
+    request::Request,
+    view::{Alone, TakeoverView},
+};
 use std::ops::RangeInclusive;
 
 // Going on.

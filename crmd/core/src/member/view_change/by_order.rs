@@ -3,14 +3,16 @@
 
 use super::takeover::LogPositions;
 use crate::{
-    command::Severity,
-    confirmation::Confirmation,
-    entry::Grade,
-    ids::{NodeName, RaftId},
+    command::{Command, Severity, Takeover},
+    entry::Entry,
     member::{Outbox, peers::roster::Roster, quorum::Quorum},
-    protocol::compat::forms::TAKEOVER_INTENT,
     status::Statuses,
-    v2::{Command, Entry, Takeover},
+    stored::entries::TAKEOVER_INTENT,
+};
+use protocol::{
+    confirmation::Confirmation,
+    fencing::Grade,
+    ids::{NodeName, RaftId},
 };
 use std::collections::BTreeSet;
 

@@ -10,17 +10,17 @@ use super::{
 };
 use crate::{
     attributes::{Attribute, Published},
+    command::Command,
     generation::Group,
-    ids::NodeName,
     member::{
         Outbox,
         fencing::{evidence::Proofs, own_orders::Why, pauses::ActivePauses},
         quorum::Quorum,
     },
     message::Proof,
-    v2::Command,
 };
 use cib::fencing::Action;
+use protocol::ids::NodeName;
 
 /// What the change of view remembers from one step to the next.
 #[derive(Clone, Debug, Default)]

@@ -2,18 +2,13 @@
 
 use super::own_state::OwnState;
 use crate::{
-    entry::Grade,
+    entry::Entry,
     generation::{self, Continuation, Founding},
-    ids::NodeName,
-    member::{
-        fencing::{devices::Devices, own_orders::origin_of_absent},
-        peers::roster::Roster,
-        quorum::Quorum,
-    },
+    member::{fencing::own_orders::origin_of_absent, peers::roster::Roster, quorum::Quorum},
     message::Proof,
-    v2::Entry,
 };
 use cib::fencing::Kind;
+use protocol::{devices::Devices, fencing::Grade, ids::NodeName};
 use std::collections::BTreeSet;
 
 /// The number of generations among which the only voter chooses after a boot.

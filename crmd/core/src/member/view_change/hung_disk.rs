@@ -3,18 +3,18 @@
 //! The first healthy voter fires without a committed intent. The others then go on as after any loss of that node.
 
 use super::own_state::OwnState;
-use crate::{
-    electorate::Majority,
-    ids::{NodeName, RaftId},
-    member::{
-        fencing::{
-            boots::BOOT_MS, evidence::Proofs, own_orders::AGAIN_MS, pauses::ActivePauses,
-            policy::Policy,
-        },
-        quorum::Quorum,
+use crate::member::{
+    fencing::{
+        boots::BOOT_MS, evidence::Proofs, own_orders::AGAIN_MS, pauses::ActivePauses,
+        policy::Policy,
     },
+    quorum::Quorum,
 };
 use cib::fencing::Action;
+use protocol::{
+    electorate::Majority,
+    ids::{NodeName, RaftId},
+};
 use std::collections::BTreeSet;
 
 /// What decides whether and when such a voter is fenced.

@@ -1,22 +1,22 @@
 //! The part of the replicated state that tells which generations this log has been through, and whether it may begin another.
 
 use crate::{
+    entry::Entry,
     evaluate,
     generation::Continuation,
-    ids::{NodeName, RequestId},
-    level::Level,
     member::{
-        holds::{self, Hold, Holds, Kind, carried::Carried, tickets},
+        holds::{Hold, Holds, Kind, carried::Carried, tickets},
         quorum,
     },
     state::Replicated,
-    v2::Entry,
+    stored::{rules::Rules, snapshots::lacks_old_copies},
 };
 use cib::{
     Element,
     options::cluster::LOST_VOTER_POLICY,
     patch::{self, Style},
 };
+use protocol::ids::{NodeName, RequestId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -112,7 +112,7 @@ impl Replicated {
     /// Whether `lost-voter-policy` is `continue`.
     pub(crate) fn continues(&self) -> bool {
         let by_default = self.lineage.continues_by_default;
-        self.level() >= Level::THREE
+        self.rules().has_generations
             && self
                 .chosen_policy()
                 .map_or(by_default, |word| word == "continue")
@@ -128,7 +128,7 @@ impl Replicated {
     pub(crate) fn trace_lineage(&mut self, entry: &Entry, keeps_members: bool) {
         match entry {
             Entry::FeatureLevel { level } if self.last_raft_id == 0 => {
-                self.lineage.continues_by_default = *level >= Level::THREE;
+                self.lineage.continues_by_default = Rules::at(*level).has_generations;
             }
             Entry::Continued(continuation) => self.fork(continuation),
             Entry::PromotionsHeld => self.lineage.ahead.clear(),
@@ -222,9 +222,9 @@ impl Replicated {
         serde_json::to_string(&all).ok()
     }
 
-    /// `None` if the last coordinator was of release 0.2.0, which did not note which copies are old.
+    /// `None` if this configuration does not say which copies are old.
     fn carried(&self, other: &Self) -> Option<Carried> {
-        if holds::is_led_by_earlier_release(&self.cib) {
+        if lacks_old_copies(&self.cib) {
             return None;
         }
         let is_shared = |generation| other.lineage.generations().any(|g| g == generation);
@@ -287,13 +287,13 @@ fn without_holds(cib: &Element, held: &BTreeSet<&str>) -> Element {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        entry::{Member, Ports},
+    use protocol::{
         ids::Life,
+        member::{Member, Ports},
     };
 
     const RAISED: Entry = Entry::FeatureLevel {
-        level: Level::THREE,
+        level: protocol::level::Level::SUPPORTED,
     };
 
     fn after(mut state: Replicated, entries: &[Entry]) -> Replicated {

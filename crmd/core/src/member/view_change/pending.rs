@@ -6,16 +6,19 @@
 use super::spared::{Unmanaged, spared_by};
 use crate::{
     broken::{self, Omission},
+    entry::Entry,
     evaluate,
     generation::Spared,
-    ids::{Index, NodeName, Now, Term},
-    member::{fencing::devices::Devices, peers::raft_view::Raft},
-    pause::{Pause, PauseChange},
+    member::peers::raft_view::Raft,
     state::Replicated,
-    unfenced::Terms,
-    v2::Entry,
 };
 use cib::Element;
+use protocol::{
+    devices::Devices,
+    ids::{Index, NodeName, Now, Term},
+    pause::{Pause, PauseChange},
+    unfenced::Terms,
+};
 use scheduler::{NoQuorum, Options};
 use std::{collections::BTreeMap, ops::RangeInclusive};
 

@@ -21,24 +21,27 @@ use super::{
 use crate::{
     attributes::Published,
     broken::{self, Breakage},
-    electorate::Majority,
-    entry::Grade,
+    command::Command,
     generation::{Group, Position, Spared},
-    ids::{NodeName, Term},
     input::DeviceSays,
     member::{
         Outbox,
-        fencing::{devices::Devices, evidence::Proofs, open_orders::OpenOrders, policy::Policy},
+        fencing::{evidence::Proofs, open_orders::OpenOrders, policy::Policy},
         findings::Finding,
         peers::roster::Roster,
         quorum::Quorum,
     },
-    message::Proof,
-    v2::{Command, Message},
+    message::{Message, Proof},
 };
 use ballot::Ballot;
 use cib::fencing::Action;
 use positions::Positions;
+use protocol::{
+    devices::Devices,
+    electorate::Majority,
+    fencing::Grade,
+    ids::{NodeName, Term},
+};
 use reconcile::Reconciler;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -352,17 +355,10 @@ impl Regroup {
 
     /// The members that the newest log here spares. Of equal logs, a daemon that has just started may have applied less.
     fn spared(&self, own: &Position) -> BTreeMap<NodeName, Spared> {
-        let told = self
-            .positions
-            .all()
-            .map(|(_, p)| p)
-            .filter(|p| p.spares.is_some())
-            .chain([own]);
+        let told = self.positions.all().map(|(_, p)| p).chain([own]);
         let end = told.clone().map(|p| p.log_end).max();
         let newest = told.filter(|p| Some(p.log_end) == end);
-        newest
-            .flat_map(|p| p.spares.clone().unwrap_or_default())
-            .collect()
+        newest.flat_map(|p| p.spares.clone()).collect()
     }
 
     /// Whether those that are here can elect a leader that has this node's log. If the voters have been restored, only a member
@@ -413,7 +409,7 @@ impl Regroup {
             ready_since_ms: self.ballot.ready_since_ms(),
             confirmed: words.collect(),
             proposal: self.ballot.own_proposal().cloned(),
-            spares: Some(restraints.spares.clone()),
+            spares: restraints.spares.clone(),
             under_order: restraints.under_order.clone(),
             raft_id: Some(seen.roster.identity.member.raft_id),
             digest: Some(seen.quorum.log.digest.clone()),

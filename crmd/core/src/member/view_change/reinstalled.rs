@@ -9,11 +9,7 @@ use super::{
 };
 use crate::{
     Successor,
-    command::Severity,
-    entry::Grade,
-    generation::ABSENT,
-    ids::{NodeName, RaftId},
-    level::Level,
+    command::{Command, Severity},
     member::{
         Outbox,
         fencing::evidence::Proofs,
@@ -23,7 +19,11 @@ use crate::{
     },
     message::Proof,
     state::MemberState,
-    v2::Command,
+};
+use protocol::{
+    fencing::Grade,
+    ids::{NodeName, RaftId},
+    view::ABSENT,
 };
 use std::collections::BTreeMap;
 
@@ -83,10 +83,8 @@ impl Successors {
         let other = members.keys().find(|node| *node != quorum.roster.me())?;
         let is_pair = self.of(&quorum.roster, other)?.listed_nodes == 2 && members.len() == 2;
         let needs_it = state.is_stuck && (!quorum.raft.has_only_voter(own) || state.doubts_own_log);
-        let is_able = quorum.has_listened()
-            && state.is_fit
-            && !quorum.roster.is_witness(quorum.roster.me())
-            && quorum.log.level() >= Level::THREE;
+        let is_able =
+            quorum.has_listened() && state.is_fit && !quorum.roster.is_witness(quorum.roster.me());
         (is_pair && needs_it && is_able && !was_outlived_by(quorum, other)).then_some(other)
     }
 

@@ -7,15 +7,16 @@
 //! has had forgotten is still told that it is removed, but what it says only reaches the status.
 
 use crate::{
-    ids::{Index, NodeName, RaftId},
-    level::Level,
+    entry::Entry,
     member::{
         findings::{CERTAIN_MS, Finding, finding},
         peers::roster::Roster,
     },
-    sides::{Memory, Notice, Removed, Report, Speaker},
     state::Replicated,
-    v2::Entry,
+};
+use protocol::{
+    ids::{Index, NodeName, RaftId},
+    sides::{Memory, Notice, Removed, Report, Speaker},
     view::REJECTED,
 };
 use serde::{Deserialize, Serialize};
@@ -97,10 +98,10 @@ impl Replicated {
             Entry::TakeoverForgotten { node } if !self.members.contains_key(node) => {
                 return self.takeovers.forget(node);
             }
-            Entry::MemberJoined(member) => {
+            Entry::MemberAdded(member) => {
                 self.takeovers.forgotten.remove(&member.node);
                 let former = self.takeovers.removed.remove(&member.node);
-                if former.is_some() && self.level() >= Level::FIVE {
+                if former.is_some() && self.rules().holds_returning_nodes {
                     self.lineage.note_replacement(&member.node);
                 }
             }
@@ -131,7 +132,7 @@ pub(crate) struct Sides {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Answer {
     GivesWay,
-    /// It neither serves nor gives way, or its program is too old to say.
+    /// It neither serves nor gives way.
     Undecided,
     Serves,
 }
@@ -268,7 +269,7 @@ impl Sides {
         self.is_heeded &= !serves;
     }
 
-    /// Takes what another node says. An older program says nothing.
+    /// Takes what another node says.
     pub(crate) fn hear(&mut self, seen: &Observed<'_>, from: &Speaker, report: Report) {
         let is_among = |nodes: &BTreeMap<NodeName, Removed>| {
             (nodes.get(&from.node)).is_some_and(|r| r.keys.contains(&from.key))

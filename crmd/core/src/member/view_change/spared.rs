@@ -3,7 +3,6 @@
 use super::pending::Pending;
 use crate::{
     generation::Spared,
-    ids::NodeName,
     member::{
         fencing::pauses::ActivePauses,
         holds::{resolved, section},
@@ -16,6 +15,7 @@ use cib::{
     fencing::Action,
     options::resource::{IS_MANAGED, MAINTENANCE},
 };
+use protocol::ids::NodeName;
 use scheduler::Options;
 use std::collections::BTreeMap;
 

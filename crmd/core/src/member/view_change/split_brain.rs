@@ -6,13 +6,13 @@
 //! when it comes back. A node that the others no longer accept as a member starts nothing.
 
 use crate::{
-    command::Severity,
-    ids::{NodeName, Term},
+    command::{Command, Severity},
     invariant::{Checked, ensure},
     member::{Outbox, fencing::evidence::Proofs, peers::roster::Roster, quorum::Quorum},
+    message::Beat,
     state::MemberState,
-    v2::{Beat, Command},
 };
+use protocol::ids::{NodeName, Term};
 use std::collections::BTreeSet;
 
 /// What this node knows about a rival cluster of the same name.

@@ -24,19 +24,16 @@ use super::{
 };
 use crate::{
     attributes::Attribute,
-    command::Severity,
-    entry::Grade,
-    ids::NodeName,
+    command::{self, Command, Severity},
     invariant::{Checked, ensure},
     member::{
         Outbox,
         fencing::{evidence::Proofs, lifecycle::Phase, own_orders::AGAIN_MS, pauses::ActivePauses},
         quorum::Quorum,
     },
-    v2::{self, Command},
-    view::Alone,
 };
 use preference::Weighing;
+use protocol::{fencing::Grade, ids::NodeName, view::Alone};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// After this time, a command that a device only accepted is no longer expected to take effect.
@@ -323,7 +320,7 @@ pub(crate) fn go_on(
             true,
         )));
     } else {
-        out.push(Command::TakeOver(v2::Takeover {
+        out.push(Command::TakeOver(command::Takeover {
             with: roster.raft_ids_of(&half.with),
             down: roster.raft_ids_of(&half.rivals),
             facts: Vec::new(),

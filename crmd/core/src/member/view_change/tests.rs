@@ -9,16 +9,17 @@ use super::{
     takeover::{Half, Race, RivalDevices},
 };
 use crate::{
-    entry::Grade,
-    level::Level,
+    command::{Command, Takeover},
+    entry::Entry,
     member::{
         fencing::{own_access::OwnAccess, power::Readiness},
         fixture::{POLICY, Scene, beat, life, names},
     },
+    message::Beat,
     status::{HeldStatus, Others, Statuses},
-    v2::{Beat, Command, Entry, Takeover},
 };
 use cib::fencing::Action;
+use protocol::fencing::Grade;
 
 /// One node of the pair a and b, which has lost the other.
 fn parted(me: &str) -> Scene {
@@ -230,7 +231,7 @@ fn of_two_nodes_that_lead_alone_the_one_in_the_lower_term_gives_way() {
 fn the_only_voter_doubts_its_log_after_a_boot_until_it_has_compared_it() {
     let (mut scene, mut guard) = (parted("a"), BootGuard::default());
     scene.apply(&Entry::FeatureLevel {
-        level: Level::THREE,
+        level: protocol::level::Level::SUPPORTED,
     });
     scene.raft.in_log = vec![[1].into()];
     assert!(!guard.doubts_own_log(&scene.quorum(), false));

@@ -10,8 +10,8 @@ use crmd_core::{
     input::Input,
     journal::JournalRecord,
     message::{Message, OrderKind},
-    request::Request,
 };
+use protocol::request::Request;
 use stage::{Stage, ended, life, option, order, resource};
 
 const EXPECTS: &str = "private:systole-expects";
@@ -91,10 +91,12 @@ fn a_target_that_has_booted_must_be_admitted_first() {
         intent: "i".to_owned(),
         target: "c".into(),
         life_number: 1,
-        result: Ok(crmd_core::entry::Grade::VerifiedOff),
+        result: Ok(protocol::fencing::Grade::VerifiedOff),
         device: String::new(),
         by: None,
         at_s: 0,
+        proven: None,
+        is_takeover: false,
     });
     stage.heard.insert("c");
     stage.lives.insert("c", (2, "c2", 1));

@@ -2,11 +2,11 @@
 
 use super::stage::{Stage, TERM, change, life, member};
 use crmd_core::{
-    entry::{Entry, Member},
+    entry::Entry,
     input::Input,
     message::{Message, PeerIdentity},
-    view::ADDRESSES_WAIT,
 };
+use protocol::{member::Member, view::ADDRESSES_WAIT};
 
 const OLD: &str = "192.0.2.1";
 const NEW: &str = "198.51.100.2";
@@ -79,24 +79,11 @@ fn the_coordinator_records_its_own_address() {
     let mut stage = Stage::new();
     stage.apply(Entry::MemberMoved(at("a", 1, NEW)));
     stage.pass(2_000);
-    assert!(advice(&stage).unwrap().contains("feature level"));
+    assert!(advice(&stage).unwrap().contains("needs a quorum"));
     stage.lead(TERM);
     stage.pass(2_000);
     assert_eq!(whereabouts(&stage, "a"), [OLD, OLD]);
     assert_eq!(advice(&stage), None);
-}
-
-#[test]
-fn nothing_is_recorded_while_an_older_member_holds_the_level_back() {
-    let mut stage = Stage::new();
-    stage.old.insert("c");
-    stage.lead(TERM);
-    stage.pass(1_000);
-    b_restarts_at(&mut stage, NEW);
-    assert_eq!(whereabouts(&stage, "b"), [NEW, OLD]);
-    stage.apply(Entry::MemberRemoved { node: "c".into() });
-    stage.pass(2_000);
-    assert_eq!(whereabouts(&stage, "b"), [NEW, NEW]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Wall clocks that are set, or differ between nodes (28).
 
 use super::*;
-use crmd_core::request::Response;
+use protocol::request::Response;
 use stage::pager;
 
 const STEPS_S: [i64; 4] = [-7_200, -15, 100, 7_200];

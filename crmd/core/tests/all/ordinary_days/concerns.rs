@@ -1,7 +1,7 @@
 //! Whatever the cluster cannot mend by itself is shown, and alerted once.
 
 use super::*;
-use crmd_core::settings::Settings;
+use protocol::settings::Settings;
 use stage::pager;
 
 /// The kind and the node of each concern.

@@ -2,7 +2,8 @@
 //! carrier. And what the start of an address is told about duplicates.
 
 use super::stage::{Stage, change, device, options, prefers};
-use crmd_core::{entry::Grade, host::HostEvent, journal::JournalRecord};
+use crmd_core::{host::HostEvent, journal::JournalRecord};
+use protocol::fencing::Grade;
 
 const MONITOR: &str = r#"<operations><op id="m" name="monitor" interval="1h"/></operations>"#;
 const UNIT: &str = r#"class="systemd" type="haproxy""#;

@@ -250,6 +250,8 @@ fn what_a_lost_node_was_moving_is_looked_for_where_it_went() {
         device: "power".to_owned(),
         by: None,
         at_s: 1_800_000_001,
+        proven: None,
+        is_takeover: false,
     });
     assert!(forgotten(&stage));
 }
@@ -363,7 +365,7 @@ fn a_status_is_that_of_one_membership() {
         member: stage::member("a", 1),
     };
     let mut stage = Stage::new();
-    stage.node = crmd_core::Node::new(identity, Default::default(), stage.moment());
+    stage.node = crmd_core::Node::create(identity, Default::default(), stage.moment());
     let node = "c".into();
     stage.node.recover(vec![
         JournalRecord::Life(life(1, "a")),

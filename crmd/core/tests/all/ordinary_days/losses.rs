@@ -1,7 +1,8 @@
 //! What follows when the quorum or a node is lost in the middle of something.
 
 use super::*;
-use crmd_core::{message::PeerIdentity, request::Response};
+use crmd_core::message::PeerIdentity;
+use protocol::request::Response;
 
 /// r is starting here when nobody is heard any more.
 fn alone_in_the_middle_of_a_start(policy: &str) -> Stage {
@@ -245,55 +246,6 @@ fn a_short_term_does_not_end_a_doubt() {
     stage.pass(60_000);
     assert_eq!(starts(&stage), 0);
     assert!(stage.node.view(stage.moment()).doubts["b"].contains("svc"));
-}
-
-/// Fencing is disabled and node c is lost (safety.md, 27). Below feature level 7, the log does not record the takeover of c's resources. A
-/// member that is not the coordinator must still show c in the same state as the coordinator does.
-#[test]
-fn a_member_shows_a_lost_node_as_its_coordinator_does() {
-    const STOPPED: &str = "private:systole-taken-for-stopped";
-    let without_c = |mut stage: Stage| {
-        stage.finding = Some(HostFinding::Silent);
-        stage.heard.remove("c");
-        stage.pass(120_000);
-        stage
-    };
-    let shown = |stage: &Stage| {
-        let (document, view) = (stage.node.document(), stage.node.view(stage.moment()));
-        let mut states = document.child("status").unwrap().children();
-        let state = states.find(|s| s.attr("uname") == Some("c")).unwrap();
-        let c = view.members.iter().find(|m| &*m.node == "c").unwrap();
-        let marks = state.to_xml().split('>').next().map(str::to_owned);
-        (marks, c.waits)
-    };
-    let [coordinator, mut member] = [(); 2].map(|()| {
-        let mut stage = Stage::new();
-        stage.node.support_only(crmd_core::level::Level::SIX);
-        stage.obey = true;
-        stage.lead(TERM);
-        stage.pass(1_000);
-        stage.ask(option("stonith-enabled", "false"));
-        stage
-    });
-    let coordinator = without_c(coordinator);
-    let told = coordinator.journal.iter().find_map(|record| match record {
-        JournalRecord::Attribute { name, value } if name == STOPPED => value.clone(),
-        _ => None,
-    });
-    assert_eq!(told.as_deref(), Some("c"));
-
-    (member.term, member.leader) = (TERM + 1, "b");
-    let (term, leader) = (member.term, Some("b".into()));
-    member.tell(Input::Leader { term, leader });
-    let next_order = 1;
-    member.hear("b", Message::Ask { term, next_order });
-    let mut member = without_c(member);
-    assert_ne!(shown(&member), shown(&coordinator), "b has said nothing");
-    let status = member.statuses.entry("b".to_owned()).or_default();
-    status.stamp.sequence += 1;
-    status.attributes.insert(STOPPED.to_owned(), "c".to_owned());
-    member.publish("b");
-    assert_eq!(shown(&member), shown(&coordinator));
 }
 
 /// Otherwise the old life would seem to run on, and the device that has switched it off would be blamed (24).

@@ -22,11 +22,14 @@ mod upgrades;
 mod wiring;
 
 use crmd_core::{
-    entry::{Entry, Grade},
-    ids::{Life, NodeName, RequestId, Stamp},
+    entry::Entry,
     input::{HostFinding, Input},
     journal::JournalRecord,
     message::{Message, NodeStatus, Order, OrderKind},
+};
+use protocol::{
+    fencing::Grade,
+    ids::{Life, NodeName, RequestId, Stamp},
     request::Request,
 };
 use stage::{Stage, TERM, change, device, life, member, option, options, order, prefers, resource};
@@ -554,6 +557,8 @@ fn who_is_declared_down_stops_everything_and_goes() {
         device: String::new(),
         by: None,
         at_s: 1_800_000_000,
+        proven: None,
+        is_takeover: false,
     });
     stage.pass(10_000);
     assert_eq!(stage.ran.last().unwrap().1, "stop");

@@ -2,8 +2,8 @@
 
 use super::stage::{Stage, change, device, options};
 use cib::Element;
-use crmd_core::request::{Request, Response};
 use proptest::{prelude::*, test_runner::RngSeed};
+use protocol::request::{Request, Response};
 
 const RED: &str = "\x1b[31mno disk\x1b[0m";
 

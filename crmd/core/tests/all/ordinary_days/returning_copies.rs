@@ -1,7 +1,7 @@
 //! When a copy that was away may be promoted again (36).
 
 use super::*;
-use crmd_core::copies::{self, Report, State};
+use protocol::copies::{self, Report, State};
 
 const HOLD: &str = r##"<rsc_location id="systole-old-copies-db-0" rsc="db"><rule id="rule" role="Promoted" score="-INFINITY">
     <expression id="a" attribute="#uname" operation="eq" value="a"/></rule></rsc_location>"##;

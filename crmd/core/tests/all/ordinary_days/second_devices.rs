@@ -5,7 +5,8 @@ use super::{
     stage::*,
     wiring::{miswired, reboot_b},
 };
-use crmd_core::{entry::Grade, message::Message};
+use crmd_core::message::Message;
+use protocol::fencing::Grade;
 
 #[test]
 fn other_devices_are_still_tried() {

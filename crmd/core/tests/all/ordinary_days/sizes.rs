@@ -1,7 +1,7 @@
 //! Thousands of resources: what a member does for one change must not grow with them.
 
 use super::*;
-use crmd_core::level::Level;
+use protocol::level::Level;
 
 const RESOURCES: usize = 2_000;
 

@@ -2,11 +2,14 @@
 
 use super::stage::{Stage, TERM, device, life, option, options, prefers, resource};
 use crmd_core::{
-    entry::{Entry, Grade},
+    entry::Entry,
     input::{HostFinding, Input},
+    tolerance::Tolerance,
+};
+use protocol::{
+    fencing::Grade,
     request::{Request, Response},
     settings::Settings,
-    tolerance::Tolerance,
 };
 
 const APPLIED: &str = "private:systole-tolerance";
@@ -220,15 +223,6 @@ fn a_grace_that_is_set_stays_as_it_is() {
     let mut stage = serving("a", settings);
     silence(&mut stage, &["b", "c"], 3_000);
     assert!(has_stopped(&stage));
-}
-
-#[test]
-fn nothing_is_committed_that_an_older_member_cannot_read() {
-    let mut stage = Stage::with(life(1, "a"), Settings::default().following());
-    stage.old.insert("c");
-    stage.lead(TERM);
-    stage.pass(5_000);
-    assert_eq!(tolerance(&stage), (0, 0));
 }
 
 #[test]

@@ -1,18 +1,27 @@
-//! Members are upgraded one by one, and the feature level follows.
+//! The feature level rises once nothing keeps it down. Until it is one that this program serves, the cluster manages nothing.
 
-use super::stage::{SUPPORTS, Stage, TERM, change, option};
-use crmd_core::{
-    entry::{Entry, Ports},
+use super::stage::{
+    SUPPORTS, Stage, TERM, change, device, life, option, options, prefers, resource,
+};
+use crmd_core::{entry::Entry, input::Input, message::Message, state::Replicated};
+use protocol::{
+    fencing::Grade,
     level::Level,
-    request::Request,
-    state::Replicated,
+    member::Ports,
+    request::{Request, Response},
+    settings::Settings,
 };
 
-fn with_old(node: &'static str) -> Stage {
-    let mut stage = Stage::new();
-    stage.old.insert(node);
+/// Node a leads a cluster of this level, and hears these members. There is a resource to start, and a device to fence with.
+fn leading_at(level: u32, heard: &[&'static str]) -> Stage {
+    let mut stage = Stage::at_level(life(1, "a"), Settings::default(), level);
+    (stage.obey, stage.fences_with) = (true, Some(Grade::VerifiedOff));
+    stage.heard = heard.iter().copied().collect();
     stage.lead(TERM);
-    stage.pass(3_000);
+    stage.pass(1_000);
+    for request in [options(), device(), resource(), prefers("a")] {
+        stage.ask(request);
+    }
     stage
 }
 
@@ -20,81 +29,184 @@ fn level(stage: &Stage) -> Level {
     stage.node.replicated().level()
 }
 
-/// The member's daemon is replaced by one of today's version.
-fn upgrade(stage: &mut Stage, node: &'static str) {
-    stage.old.remove(node);
-    stage.lives.insert(node, (1, "", 2));
+fn serves(stage: &Stage) -> bool {
+    level(stage) == Level::SUPPORTED && stage.ran.contains(&("r".to_owned(), "start".to_owned()))
+}
+
+#[track_caller]
+fn assert_nothing_is_managed(stage: &Stage) {
+    assert!(level(stage) < Level::OLDEST_SERVED);
+    assert_eq!(
+        (stage.decisions, &stage.ran, &stage.fenced),
+        (0, &vec![], &vec![])
+    );
+    let mut said = stage.said.iter();
+    assert!(!said.any(|(_, it)| matches!(it, Message::Order { .. })));
+    assert!(stage.took_over.is_empty() && stage.voters.is_empty());
+}
+
+fn concerns(stage: &Stage) -> String {
+    format!("{:?}", stage.node.view(stage.moment()).concerns)
+}
+
+fn returns(stage: &mut Stage, node: &'static str) {
+    stage.heard.insert(node);
     stage.beat(node);
     stage.publish(node);
-    stage.pass(1_000);
+    stage.pass(3_000);
+}
+
+fn admit(stage: &mut Stage, nodes: &[&str]) {
+    for node in nodes {
+        let (node, life) = ((*node).into(), life(1, node));
+        stage.apply(Entry::Admitted { node, life });
+    }
 }
 
 #[test]
-fn the_level_is_raised_when_the_last_member_is_upgraded() {
-    let mut stage = with_old("c");
-    assert_eq!(level(&stage), Level::ONE);
-    upgrade(&mut stage, "c");
-    assert_eq!(level(&stage), Level::SUPPORTED);
+fn a_cluster_of_any_level_that_starts_as_a_whole_raises_the_level_and_serves() {
+    for from in 1..Level::SUPPORTED.number() {
+        let mut stage = leading_at(from, &["b", "c"]);
+        stage.pass(3_000);
+        assert!(serves(&stage) && stage.fenced.is_empty(), "level {from}");
+    }
 }
 
 #[test]
-fn a_held_level_rises_only_when_it_is_released() {
-    let mut stage = with_old("c");
-    stage.ask(option("hold-feature-level", "true"));
-    upgrade(&mut stage, "c");
+fn nothing_is_started_or_fenced_while_a_member_keeps_the_level_down() {
+    for from in 1..Level::OLDEST_SERVED.number() {
+        let mut stage = leading_at(from, &["b"]);
+        admit(&mut stage, &["c"]);
+        let entries = stage.applied.len();
+        stage.pass(300_000);
+        assert_nothing_is_managed(&stage);
+        assert_eq!(stage.applied.len(), entries, "level {from}");
+        assert!(concerns(&stage).contains("c is not heard"), "level {from}");
+        returns(&mut stage, "c");
+        assert!(serves(&stage) && stage.fenced.is_empty(), "level {from}");
+    }
+}
+
+#[test]
+fn a_fencing_waits_for_the_level_and_a_request_for_one_is_refused() {
+    let mut stage = leading_at(6, &["b"]);
+    stage.apply(Entry::FenceIntent {
+        intent: "open".to_owned(),
+        target: "c".into(),
+        life_number: 1,
+        action: "reboot".to_owned(),
+        deadline_s: stage.moment().wall_s + 600,
+        origin: "the cluster".to_owned(),
+    });
+    stage.tell(Input::Leader {
+        term: TERM + 1,
+        leader: None,
+    });
+    stage.lead(TERM + 2);
     stage.pass(10_000);
-    assert_eq!(level(&stage), Level::ONE);
-    stage.ask(option("hold-feature-level", "false"));
+    stage.ask(Request::Fence {
+        target: "b".into(),
+        action: "off".to_owned(),
+        timeout_ms: 60_000,
+        origin: "root".to_owned(),
+    });
     stage.pass(1_000);
-    assert_eq!(level(&stage), Level::SUPPORTED);
+    assert_nothing_is_managed(&stage);
+    let answer = stage.answers.last().unwrap();
+    assert!(
+        matches!(answer, Response::Refused(it) if it.text.contains("feature level 6")),
+        "{answer:?}"
+    );
+}
+
+#[test]
+fn a_member_that_is_down_keeps_the_level_down_until_it_is_removed() {
+    let mut stage = leading_at(6, &["b"]);
+    admit(&mut stage, &["c"]);
+    stage.pass(30_000);
+    stage.ask(Request::ConfirmDown {
+        target: "c".into(),
+        origin: "root".to_owned(),
+    });
+    stage.pass(1_000);
+    assert_nothing_is_managed(&stage);
+    stage.ask(Request::RemoveMember { node: "c".into() });
+    stage.pass(3_000);
+    assert!(serves(&stage));
+    assert_eq!(stage.answers.last(), Some(&Response::Done));
+}
+
+#[test]
+fn the_rest_of_a_pair_fences_nobody_and_serves_after_a_takeover() {
+    let mut stage = leading_at(6, &["b"]);
+    stage.ask(option("hold-feature-level", "true"));
+    stage.apply(Entry::MemberRemoved { node: "c".into() });
+    let (voters, learners) = (vec![[1, 2].into()], [].into());
+    stage.tell(Input::RaftMembers { voters, learners });
+    admit(&mut stage, &["a", "b"]);
+    stage.apply(Entry::Preferred {
+        node: "a".into(),
+        slowest_ms: 0,
+        worth: [].into(),
+    });
+    stage.pass(3_000);
+    stage.lose_b();
+    stage.pass(120_000);
+    assert!(stage.fenced.is_empty() && stage.took_over.is_empty());
+    stage.ask(Request::TakeOver {
+        origin: "root".to_owned(),
+    });
+    stage.pass(3_000);
+    stage.ask(option("hold-feature-level", "false"));
+    stage.pass(10_000);
+    assert!(serves(&stage) && stage.fenced.is_empty());
+}
+
+#[test]
+fn a_monitor_sets_its_attribute_while_the_level_is_too_low() {
+    let mut stage = leading_at(6, &["b"]);
+    stage.answers.clear();
+    stage.ask(Request::Attribute {
+        node: "b".into(),
+        name: "master-r".to_owned(),
+        value: Some("10".to_owned()),
+    });
+    assert_eq!(stage.answers, [Response::Done]);
+    assert_eq!(stage.statuses["b"].attributes["master-r"], "10");
+}
+
+#[test]
+fn a_node_that_was_never_admitted_can_stop_while_the_level_is_too_low() {
+    let mut stage = leading_at(6, &["b"]);
+    stage.ask(Request::Leave);
+    stage.pass(1_000);
+    assert!(stage.has_left);
 }
 
 #[test]
 fn neither_a_replaced_configuration_nor_an_invalid_value_ends_the_hold() {
-    let change = crate::stage::change;
-    let mut stage = with_old("c");
+    let mut stage = leading_at(6, &["b"]);
     stage.ask(option("hold-feature-level", "true"));
-    upgrade(&mut stage, "c");
+    returns(&mut stage, "c");
     let ended = r#"<crm_config><cluster_property_set id="o">
         <nvpair id="hold-feature-level" name="hold-feature-level" value="false"/></cluster_property_set></crm_config>"#;
     stage.ask(change("replace", "crm_config", "<crm_config/>"));
     stage.ask(change("replace", "crm_config", ended));
     stage.ask(option("hold-feature-level", "ture"));
-    stage.pass(10_000);
-    assert_eq!(level(&stage), Level::ONE);
+    stage.pass(60_000);
+    assert_nothing_is_managed(&stage);
+    assert!(concerns(&stage).contains("end the hold"));
     let pair = r#"<nvpair id="hold-feature-level"/>"#;
     stage.ask(change("delete", "crm_config", pair));
-    stage.pass(1_000);
-    assert_eq!(level(&stage), Level::SUPPORTED);
-}
-
-#[test]
-fn an_old_coordinator_raises_nothing() {
-    let mut stage = Stage::new();
-    stage.node.support_only(Level::ONE);
-    stage.lead(TERM);
     stage.pass(3_000);
-    assert_eq!(level(&stage), Level::ONE);
+    assert!(serves(&stage));
 }
 
 #[test]
-fn a_member_that_is_down_holds_the_level_back_until_it_is_removed() {
-    let mut stage = with_old("b");
-    stage.heard.remove("c");
-    stage.pass(10_000);
-    upgrade(&mut stage, "b");
-    assert_eq!(level(&stage), Level::ONE, "c may return with any version");
-    stage.apply(Entry::MemberRemoved { node: "c".into() });
-    stage.pass(1_000);
-    assert_eq!(level(&stage), Level::SUPPORTED);
-}
-
-#[test]
-fn no_level_is_proposed_while_a_node_joins() {
-    let mut stage = with_old("c");
-    let (digest, valid_s) = ("token".to_owned(), 60);
-    stage.ask(Request::MakeToken { digest, valid_s });
-    stage.stalls = true;
+fn no_node_joins_while_the_level_is_too_low() {
+    let mut stage = leading_at(6, &["b"]);
+    let (digest, expires_s) = ("token".to_owned(), i64::MAX);
+    stage.apply(Entry::TokenMade { digest, expires_s });
     stage.ask(Request::Join {
         digest: "token".to_owned(),
         key: "key".to_owned(),
@@ -103,37 +215,33 @@ fn no_level_is_proposed_while_a_node_joins() {
         ports: Ports::default(),
         witness: false,
     });
-    upgrade(&mut stage, "c");
-    let is_held = |is: fn(&Entry) -> bool| stage.held.iter().any(is);
-    assert!(is_held(|e| matches!(e, Entry::MemberAdded(_))));
-    assert!(!is_held(|e| matches!(e, Entry::FeatureLevel { .. })));
+    assert!(matches!(stage.answers.last(), Some(Response::Refused(_))));
+    assert_eq!(stage.node.replicated().members.len(), 3);
 }
 
 #[test]
-fn an_old_program_does_not_inherit_the_level_of_the_one_it_replaces() {
-    let mut stage = with_old("b");
-    stage.old.insert("c");
+fn a_program_does_not_inherit_the_level_of_the_one_it_replaces() {
+    let mut stage = leading_at(6, &["b"]);
     stage.lives.insert("c", (1, "", 2));
     let journal = &mut stage.statuses.entry("c".to_owned()).or_default().attributes;
-    journal.insert(SUPPORTS.to_owned(), "2 1".to_owned());
-    stage.beat("c");
-    stage.publish("c");
-    upgrade(&mut stage, "b");
-    assert_eq!(level(&stage), Level::ONE);
+    journal.insert(SUPPORTS.to_owned(), "7 1".to_owned());
+    returns(&mut stage, "c");
+    assert_nothing_is_managed(&stage);
     let members = stage.node.view(stage.moment()).members;
     let supports: Vec<_> = members.iter().map(|m| m.supports).collect();
     let newest = Some(Level::SUPPORTED.number());
-    assert_eq!(supports, [newest, newest, Some(1)]);
+    assert_eq!(supports, [newest, newest, None]);
 }
 
 #[test]
 fn the_level_is_never_lowered_and_a_later_one_is_not_decoded() {
+    let two = Level::try_from(2).unwrap();
     let mut state = Replicated::default();
-    state.apply(1, &Entry::FeatureLevel { level: Level::TWO });
-    state.apply(2, &Entry::FeatureLevel { level: Level::ONE });
+    state.apply_entry(1, &Entry::FeatureLevel { level: two });
+    state.apply_entry(2, &Entry::FeatureLevel { level: Level::ONE });
     let snapshot = String::from_utf8(state.snapshot()).unwrap();
     let restored = Replicated::restore(snapshot.as_bytes()).unwrap();
-    assert_eq!(restored.level(), Level::TWO);
+    assert_eq!(restored.level(), two);
 
     let later = snapshot.replace("\"level\":2", "\"level\":99");
     let error = Replicated::restore(later.as_bytes()).unwrap_err();
@@ -143,26 +251,12 @@ fn the_level_is_never_lowered_and_a_later_one_is_not_decoded() {
 }
 
 #[test]
-fn no_join_changes_the_keys_of_fence_scsi_while_versions_are_mixed() {
-    let mut stage = with_old("c");
+fn no_removal_changes_the_keys_of_fence_scsi_before_the_positions_are_fixed() {
+    let mut stage = leading_at(2, &["c"]);
     let scsi = r#"<primitive id="disk" class="stonith" type="fence_scsi"/>"#;
     stage.ask(change("create", "resources", scsi));
-    let (digest, valid_s) = ("token".to_owned(), 60);
-    stage.ask(Request::MakeToken { digest, valid_s });
-    let join = |stage: &mut Stage| {
-        stage.ask(Request::Join {
-            digest: "token".to_owned(),
-            key: "key".to_owned(),
-            node: "bb".into(),
-            addresses: vec!["192.0.2.4".to_owned()],
-            ports: Ports::default(),
-            witness: false,
-        });
-        stage.pass(1_000);
-        Vec::from_iter(stage.node.view(stage.moment()).positions.into_values())
-    };
-    assert_eq!(join(&mut stage), [0, 1, 2]);
+    stage.pass(30_000);
+    stage.ask(Request::RemoveMember { node: "b".into() });
     assert!(format!("{:?}", stage.answers).contains("the key by which disk fences c"));
-    upgrade(&mut stage, "c");
-    assert_eq!(join(&mut stage), [0, 1, 3, 2]);
+    assert_eq!(stage.node.replicated().members.len(), 3);
 }

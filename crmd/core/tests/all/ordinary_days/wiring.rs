@@ -2,8 +2,11 @@
 
 use super::{serving_on_b, stage::*};
 use crmd_core::{
-    entry::{Entry, Grade},
+    entry::Entry,
     input::{FenceOutcome, Input},
+};
+use protocol::{
+    fencing::Grade,
     request::{Request, Response},
     settings::Settings,
 };

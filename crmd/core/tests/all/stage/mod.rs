@@ -5,17 +5,22 @@
 use cib::Element;
 use crmd_core::{
     Identity, Node,
-    command::{AgentAction, Command, Progress, ProposalId, Series, Takeover},
-    entry::{Entry, Grade, Member, Ports},
+    command::{Command, Progress, ProposalId, Series, Takeover},
+    entry::Entry,
     host::HostEvent,
-    ids::{Life, NodeName, Now, RaftId, Stamp},
     input::{AgentOutcome, DeviceSays, ExecStatus, FenceOutcome, HostFinding, Input, ProposeError},
     journal::JournalRecord,
-    level::Level,
     message::{Beat, Message, NodeStatus, Order, OrderKind},
+};
+use protocol::{
+    action::AgentAction,
+    fencing::Grade,
+    ids::{Life, NodeName, Now, RaftId, Stamp},
+    level::Level,
+    member::{Member, Ports},
     request::{CibChange, Request, Response},
     settings::Settings,
-    v2,
+    sides::Standing,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,8 +47,6 @@ pub(crate) struct Stage {
     pub(crate) cuts: Vec<[&'static str; 2]>,
     /// Members that are heard but receive nothing.
     pub(crate) deaf: BTreeSet<&'static str>,
-    /// Members whose program supports only feature level 1.
-    pub(crate) old: BTreeSet<&'static str>,
     /// Members execute their orders at once and report the results.
     pub(crate) obey: bool,
     /// Life number, boot id and daemon run of each member, if not the first ones.
@@ -80,6 +83,10 @@ pub(crate) struct Stage {
     pub(crate) fenced_life: u64,
     /// The intent of that order.
     pub(crate) fenced_intent: String,
+    /// That order was marked as one that an earlier coordinator has begun.
+    pub(crate) was_resumed: bool,
+    /// What the core has last said about its side of a takeover.
+    pub(crate) standing: Standing,
     /// This many of the next questions hang: the test answers them.
     pub(crate) power_hangs: usize,
     /// The device reports this node itself as off.
@@ -189,11 +196,21 @@ impl Stage {
 
     /// The same with other settings.
     pub(crate) fn with(life: Life, settings: Settings) -> Self {
-        Self::founded(life, settings, None)
+        Self::founded(life, settings, 1)
     }
 
-    /// The same in a cluster that was created at this feature level, or before there were any.
-    pub(crate) fn founded(life: Life, settings: Settings, level: Option<Level>) -> Self {
+    /// The same in a cluster that was created at this feature level, and has been upgraded since. It keeps the defaults of that level.
+    pub(crate) fn founded(life: Life, settings: Settings, level: u32) -> Self {
+        let mut stage = Self::at_level(life, settings, level);
+        if level < Level::SUPPORTED.number() {
+            let level = Level::SUPPORTED;
+            stage.apply(Entry::FeatureLevel { level });
+        }
+        stage
+    }
+
+    /// The same in a cluster that still has the level at which it was created.
+    pub(crate) fn at_level(life: Life, settings: Settings, level: u32) -> Self {
         let identity = Identity {
             node: "a".into(),
             life,
@@ -217,7 +234,6 @@ impl Stage {
             elsewhere: BTreeSet::new(),
             cuts: Vec::new(),
             deaf: BTreeSet::new(),
-            old: BTreeSet::new(),
             obey: false,
             lives: BTreeMap::new(),
             slow: BTreeSet::new(),
@@ -236,6 +252,8 @@ impl Stage {
             forgetful: false,
             fenced_life: 0,
             fenced_intent: String::new(),
+            was_resumed: false,
+            standing: Standing::default(),
             power_hangs: 0,
             is_cut_off: false,
             asked_power: Vec::new(),
@@ -277,7 +295,7 @@ impl Stage {
             voters: vec![[1, 2, 3].into()],
             learners: BTreeSet::new(),
         });
-        if let Some(level) = level {
+        if let Some(level) = Level::try_from(level).ok().filter(|it| *it > Level::ONE) {
             stage.apply(Entry::FeatureLevel { level });
         }
         for (raft_id, name) in (1..).zip(["a", "b", "c"]) {
@@ -337,13 +355,12 @@ impl Stage {
     }
 
     pub(crate) fn tell(&mut self, input: Input) {
-        self.node.take(self.moment(), input.into());
+        self.node.take(self.moment(), input);
         self.carry_out_all();
     }
 
     pub(crate) fn notice(&mut self, event: HostEvent) {
-        self.node.notice(self.moment(), event);
-        self.carry_out_all();
+        self.tell(Input::Host(event));
     }
 
     /// These interfaces have no carrier. The only link to the other members is on eth0.
@@ -357,22 +374,7 @@ impl Stage {
     fn carry_out_all(&mut self) {
         assert_eq!(self.node.check_invariants(), Ok(()));
         while let Some(command) = self.node.next_command() {
-            if let Some(command) = command.clone().released() {
-                self.carry_out(command);
-            } else if let v2::Command::Propose { entry, .. } = command {
-                self.commit_v2_only_entry(entry);
-            }
-        }
-    }
-
-    /// Commits and applies a log entry that exists only in `v2::Entry`, not in the older `Entry` type. Does nothing while the test
-    /// simulates stalled disks.
-    fn commit_v2_only_entry(&mut self, entry: v2::Entry) {
-        if !self.stalls {
-            self.index += 1;
-            let input = v2::Input::applied(self.index, entry);
-            self.node.take(self.moment(), input);
-            self.carry_out_all();
+            self.carry_out(command);
         }
     }
 
@@ -401,9 +403,12 @@ impl Stage {
                 self.decisions += 1;
                 let memory = &mut scheduler::Memory::default();
                 let (decision, causes) = scheduler::schedule_with_causes(&cib, now_s, memory);
-                self.node.note_causes(run, causes);
-                let decision = Box::new(decision);
-                self.tell(Input::Scheduled { run, decision });
+                let (decision, causes) = (Box::new(decision), Some(Box::new(causes)));
+                self.tell(Input::Scheduled {
+                    run,
+                    decision,
+                    causes,
+                });
             }
             Command::ChangeVoters { voters, learners } => {
                 self.voters.push(voters.clone());
@@ -447,7 +452,15 @@ impl Stage {
                     self.tell(Input::AgentDone { exec, outcome });
                 }
             }
-            Command::Fence(order) => {
+            Command::Fence { order, without, .. }
+                if !without.is_empty() && order.action != "on" =>
+            {
+                self.fenced_without.push(without)
+            }
+            Command::Fence {
+                order, is_resumed, ..
+            } => {
+                self.was_resumed = is_resumed;
                 let target = order.target.to_string();
                 self.fenced_life = order.life_number;
                 self.fenced_intent.clone_from(&order.intent);
@@ -471,10 +484,6 @@ impl Stage {
                     self.tell(Input::FenceDone { intent, outcome });
                 }
             }
-            Command::FenceWithout { order, .. } if order.action == "on" => {
-                self.carry_out(Command::Fence(order));
-            }
-            Command::FenceWithout { devices, .. } => self.fenced_without.push(devices),
             Command::Send { to, message } => self.deliver(to, message),
             Command::ProbeHost { peer, .. } => {
                 if let Some(finding) = self.finding {
@@ -505,7 +514,7 @@ impl Stage {
             }
             Command::TakeOver(takeover) => self.take_over(takeover),
             Command::FoundGeneration(founding) if self.founds => {
-                let takeover = founding.into_takeover(1);
+                let takeover = founding.takeover_by(1);
                 let voters = takeover.voters(1);
                 self.tell(Input::VotersInLog { voters });
                 self.take_over(takeover);
@@ -515,6 +524,7 @@ impl Stage {
                 self.fed_ms = Some(self.now_ms);
                 self.tell(Input::WatchdogRuns);
             }
+            Command::Sides(standing) => self.standing = *standing,
             Command::StopWatchdog => self.fed_ms = None,
             Command::TransferLeadership { to } => self.handed_to.push(to),
             Command::Transition(Progress::Begins { series, .. }) => self.kept.push(series),
@@ -647,10 +657,11 @@ impl Stage {
     fn status_of(&self, name: &str) -> NodeStatus {
         let mut status = self.statuses.get(name).cloned().unwrap_or_default();
         status.stamp = self.stamp(name);
-        if !self.old.contains(name) {
-            let supports = format!("{} {}", Level::SUPPORTED, status.stamp.incarnation);
-            status.attributes.insert(SUPPORTS.to_owned(), supports);
-        }
+        let supports = format!("{} {}", Level::SUPPORTED, status.stamp.incarnation);
+        status
+            .attributes
+            .entry(SUPPORTS.to_owned())
+            .or_insert(supports);
         status
     }
 

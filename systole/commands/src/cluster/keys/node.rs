@@ -1,11 +1,11 @@
 //! Calls to the `Keys` service of one member.
 
 use crate::cluster::{Failure, call};
-use crmd_core::{entry::Keys, view::MemberView};
 use proto::join::{
     FinishRequest, InstallRequest, KeepAuthorityRequest, LookReply, LookRequest, PrepareReply,
     PrepareRequest, keys_client::KeysClient,
 };
+use protocol::{member::Keys, view::MemberView};
 use std::{
     net::SocketAddr,
     time::{Duration, Instant},

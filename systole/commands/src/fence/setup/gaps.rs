@@ -7,11 +7,11 @@ use client::{
     source::{Source, of_daemon},
     time,
 };
-use crmd_core::{
-    v2::{Request, Response},
+use diagnosis::status::{Problem, numbered, problem};
+use protocol::{
+    request::{Request, Response},
     view::MemberView,
 };
-use diagnosis::status::{Problem, numbered, problem};
 use scheduler::Options;
 use std::collections::BTreeMap;
 use stonithd_core::Grade;
@@ -131,7 +131,7 @@ fn alone(report: &Report, document: &Element) -> Vec<Problem> {
 
 /// Nodes that were never fenced: a device that answers may still have the wrong cable.
 fn never_seen(source: &mut Source, report: &Report) -> Result<Option<Problem>, Failure> {
-    let request = Request::fence_history(None);
+    let request = Request::FenceHistory { target: None };
     let answer = source.live()?.request(&request, None).map_err(of_daemon)?;
     let records = match answer {
         Response::FenceHistory(records) => records,

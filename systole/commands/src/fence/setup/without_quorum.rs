@@ -8,8 +8,8 @@ use client::{
     fencing::Fencing,
     source::{Source, of_daemon},
 };
-use crmd_core::v2::NodeView;
 use proto::fencing::{CheckRequest, KeepRequest};
+use protocol::view::NodeView;
 use std::{
     thread::sleep,
     time::{Duration, Instant},

@@ -13,8 +13,8 @@ use crate::{
     ocf::compare::installed,
 };
 use adoption::Server;
-use crmd_core::copies::Report;
 use ocf_agents::mariadb::{self, Survey};
+use protocol::copies::Report;
 use std::path::{Path, PathBuf};
 
 /// The option files of Debian, and those of the RPM packages.

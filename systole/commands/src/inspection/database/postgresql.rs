@@ -10,9 +10,9 @@ use crate::inspection::{
     machine::Unit,
     need::Need,
 };
-use crmd_core::copies::Report;
 use data::Directory;
 use ocf_agents::postgresql::{self, Control};
+use protocol::copies::Report;
 use std::{
     cell::OnceCell,
     path::{Path, PathBuf},

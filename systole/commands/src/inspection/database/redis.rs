@@ -17,9 +17,9 @@ use crate::{
 };
 use adoption::Server;
 use cib::Element;
-use crmd_core::copies::Report;
 use diagnosis::verification::data_loss;
 use ocf_agents::redis::{self, Persistence, Running};
+use protocol::copies::Report;
 use std::path::{Path, PathBuf};
 
 pub(super) struct Redis;

@@ -113,7 +113,7 @@ fn a_cluster_of_pacemaker() {
     ]);
     assert_eq!(done.value("maintenance-mode"), Some("true"));
     assert_eq!(done.value("stall-tolerance"), Some("5000ms"));
-    let version = crmd_core::software::DC_VERSION;
+    let version = protocol::software::DC_VERSION;
     assert_eq!(done.value("dc-version"), Some(version));
     assert_eq!(done.value("cluster-name"), Some("shop"), "rules may use it");
     assert!(done.migration.document.child("status").is_none());

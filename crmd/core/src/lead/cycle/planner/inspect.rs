@@ -2,10 +2,10 @@
 
 use super::Planner;
 use crate::{
-    ids::NodeName,
     lead::cycle::unfinished::{self, Source, Unfinished},
     transition::{Gate, Transition, migration_ends},
 };
+use protocol::ids::NodeName;
 use scheduler::{Family, Relations, Stage, Stuck, Ties, Work, graph::Action};
 use std::collections::{BTreeMap, BTreeSet};
 

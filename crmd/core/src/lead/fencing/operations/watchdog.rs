@@ -4,9 +4,8 @@ use super::{Context, Operations, Stage};
 use crate::{
     broken::{self, Breakage},
     command::Severity,
-    entry::Grade,
-    ids::NodeName,
 };
+use protocol::{fencing::Grade, ids::NodeName};
 
 /// What the history shows as the device.
 const DEVICE: &str = "watchdog";

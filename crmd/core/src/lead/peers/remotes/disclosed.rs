@@ -1,7 +1,8 @@
 //! Keeps the coordinator's [`Disclosure`] up to date. Working it out takes a part of a scheduler's run, so that is done only after
 //! a change of what it depends on: the log, the time, and the attributes of the remote nodes.
 
-use crate::{disclosure::Disclosure, ids::Index, member::Facts, request::PRIVATE};
+use crate::member::Facts;
+use protocol::{disclosure::Disclosure, ids::Index, request::PRIVATE};
 
 /// The disclosure as it was last worked out.
 #[derive(Clone, Debug, Default)]

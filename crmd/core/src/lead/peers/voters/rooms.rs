@@ -2,7 +2,7 @@
 //!
 //! It decides only who has the votes. Their number is decided elsewhere, and stays as it is once an exchange is complete.
 
-use crate::ids::RaftId;
+use protocol::ids::RaftId;
 use std::{cmp::Reverse, collections::BTreeSet};
 
 /// Where a member stands.

@@ -6,12 +6,11 @@ use super::{
     started::{NOT_RUNNING, is_probe},
 };
 use crate::{
-    command::AgentAction,
-    ids::Now,
+    command::Command,
     input::{AgentOutcome, ExecStatus},
     journal::JournalRecord,
-    v2::Command,
 };
+use protocol::{action::AgentAction, ids::Now};
 use std::collections::BTreeMap;
 
 /// The arrivals by resource.

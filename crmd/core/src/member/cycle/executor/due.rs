@@ -4,7 +4,8 @@
 //! them.
 
 use super::{Executor, Job, Recurring};
-use crate::{ids::Now, status::Own, v2::Command};
+use crate::{command::Command, status::Own};
+use protocol::ids::Now;
 
 /// Monitors that resume after a daemon restart have all run within their interval, and within this time.
 const RESUMED_WITHIN_MS: u64 = 60_000;

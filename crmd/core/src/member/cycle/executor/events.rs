@@ -2,13 +2,13 @@
 
 use super::{Executor, Job};
 use crate::{
-    command::{AgentAction, Severity},
+    command::{Command, Severity},
     history,
     input::AgentOutcome,
     status::Own,
-    v2::Command,
 };
 use cib::agents::{Agent, Capability};
+use protocol::action::AgentAction;
 use scheduler::history::NO_CARRIER;
 use std::{
     collections::{BTreeSet, VecDeque},

@@ -2,7 +2,7 @@
 //! last report on a copy.
 
 use super::*;
-use crate::copies::{self, Report};
+use protocol::copies::{self, Report};
 
 /// Takes the entry of a resource's last failure out of its history.
 pub(super) fn last_failure(resource: &str, own: &mut Own, out: &mut Vec<Command>) {

@@ -1,7 +1,8 @@
 //! The notifications that an earlier coordinator has ordered. They leave nothing in a history, so the next one has to be told of them.
 
 use super::{Executor, Job};
-use crate::{attributes::Notification, ids::Term};
+use crate::attributes::Notification;
+use protocol::ids::Term;
 
 impl Job {
     /// The operation that it announces, if it is a notification after one.

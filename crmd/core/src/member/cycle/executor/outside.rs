@@ -2,7 +2,12 @@
 //! operation that Pacemaker has only for this and that no agent runs.
 
 use super::Executor;
-use crate::{command::Severity, history, ids::Now, status::Own, v2::Command};
+use crate::{
+    command::{Command, Severity},
+    history,
+    status::Own,
+};
+use protocol::ids::Now;
 
 /// Returns the resource that a change of a transient attribute reports as failed: it raises the fail count of
 /// `asyncmon`. This is no order of its own because members of an older version could not read that; they only count.

@@ -3,10 +3,10 @@
 use super::{Executor, Job};
 use crate::{
     alerts::Event,
-    ids::NodeName,
     input::{AgentOutcome, ExecStatus},
     metrics::Operations,
 };
+use protocol::ids::NodeName;
 
 /// Alert events not yet fetched, and totals of executions so far.
 #[derive(Clone, Debug, Default)]

@@ -3,11 +3,11 @@
 
 use crate::{
     broken::{self, Breakage},
-    command::AgentAction,
+    command::Command,
     input::{AgentOutcome, ExecStatus},
     journal::JournalRecord,
-    v2::Command,
 };
+use protocol::action::AgentAction;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// OCF's code for "not running".

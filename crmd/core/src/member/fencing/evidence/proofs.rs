@@ -3,15 +3,14 @@
 use super::{Evidence, LastShot, Phase, Report, Shot, Verdict};
 use crate::{
     broken::{self, Breakage},
-    entry::Grade,
-    ids::NodeName,
     input::FenceOutcome,
     member::{
-        fencing::{boots::BOOT_MS, devices::Devices, wiring::Claim},
+        fencing::{boots::BOOT_MS, wiring::Claim},
         peers::roster::Roster,
     },
     message::Proof,
 };
+use protocol::{devices::Devices, fencing::Grade, ids::NodeName};
 use std::collections::BTreeMap;
 
 /// How long a person's word says that a machine is off.

@@ -2,11 +2,8 @@
 //! have switched another outlet, or only queued the command (safety.md, 24).
 
 use super::{Proofs, Report};
-use crate::{
-    broken::{self, Breakage},
-    entry::Grade,
-    ids::NodeName,
-};
+use crate::broken::{self, Breakage};
+use protocol::{fencing::Grade, ids::NodeName};
 
 /// What a report is worth at this moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,8 +7,9 @@
 mod orders;
 
 use super::{MemberState, Replicated};
-use crate::{disclosure::Disclosure, entry::Member, evaluate, ids::NodeName};
+use crate::evaluate;
 use cib::Element;
+use protocol::{disclosure::Disclosure, ids::NodeName, member::Member};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The attributes by which a constraint names resources.
@@ -38,7 +39,7 @@ impl Replicated {
             .map(|own| (node.clone(), own.clone()));
         let members: BTreeMap<_, _> = others.chain(own).collect();
         let mut cib = excerpt(&self.cib, |name| members.contains_key(name), resources);
-        disclosure.apply_to_briefing(node, self.level, &mut cib);
+        disclosure.apply_to_briefing(node, &mut cib);
         let intents = self
             .intents
             .iter()

@@ -1,7 +1,8 @@
 //! Join tokens and the keys of members in the replicated state.
 
 use super::{Replicated, Token};
-use crate::{entry::Keys, ids::NodeName, request::TokenView, v2::Entry};
+use crate::entry::Entry;
+use protocol::{ids::NodeName, member::Keys, request::TokenView};
 
 /// Number of join tokens remembered.
 const TOKENS: usize = 200;

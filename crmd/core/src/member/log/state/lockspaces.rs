@@ -6,9 +6,11 @@
 use super::MemberState;
 use crate::{
     broken::{self, Omission},
+    entry::Entry,
+};
+use protocol::{
     ids::{Life, NodeName},
     lockspaces::{Change, Epoch, Lockspace, Member, NodeId, Report},
-    v2::Entry,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -1,19 +1,14 @@
 //! What each successful fencing in the history has shown. That depends on the devices of that time, which may be gone since.
 
 use super::Replicated;
-use crate::{
-    confirmation::Confirmation, entry::FenceRecord, member::fencing::devices::Devices, v2,
-};
 use cib::Element;
+use protocol::{confirmation::Confirmation, devices::Devices, fencing::FenceRecord};
 use serde::{Deserialize, Serialize};
-use std::{
-    cell::LazyCell,
-    collections::{BTreeMap, VecDeque},
-};
+use std::collections::BTreeMap;
 
 /// The confirmations, by intent.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Proven(BTreeMap<String, Confirmation>);
+pub(super) struct Proven(pub(super) BTreeMap<String, Confirmation>);
 
 impl Proven {
     pub(super) fn is_empty(&self) -> bool {
@@ -22,7 +17,7 @@ impl Proven {
 
     /// Takes a result. If its entry has not `told` what it shows, that follows from this configuration.
     pub(super) fn note(&mut self, record: &FenceRecord, told: Option<Confirmation>, cib: &Element) {
-        match told.or_else(|| judged(record, &Devices::of(cib))) {
+        match told.or_else(|| record.judged_by(&Devices::of(cib))) {
             Some(how) => drop(self.0.insert(record.intent.clone(), how)),
             None => self.forget(&record.intent),
         }
@@ -31,36 +26,14 @@ impl Proven {
     pub(super) fn forget(&mut self, intent: &str) {
         self.0.remove(intent);
     }
-
-    /// Judges the results in a snapshot of release 0.5.0 or earlier by its configuration, before that changes any further.
-    pub(super) fn complete(&mut self, records: &VecDeque<FenceRecord>, cib: &Element) {
-        let devices = LazyCell::new(|| Devices::of(cib));
-        for record in records.iter().filter(|r| matches!(r.result, Some(Ok(_)))) {
-            if !self.0.contains_key(&record.intent)
-                && let Some(how) = judged(record, &devices)
-            {
-                self.0.insert(record.intent.clone(), how);
-            }
-        }
-    }
-}
-
-fn judged(record: &FenceRecord, devices: &Devices) -> Option<Confirmation> {
-    let grade = *record.result.as_ref()?.as_ref().ok()?;
-    Some(Confirmation::by(
-        grade,
-        record.action(),
-        &record.device,
-        devices,
-    ))
 }
 
 impl Replicated {
     /// Returns a record of the history with what it has shown.
-    pub(crate) fn with_proof(&self, record: &FenceRecord) -> v2::FenceRecord {
-        v2::FenceRecord {
+    pub(crate) fn with_proof(&self, record: &FenceRecord) -> FenceRecord {
+        FenceRecord {
             proven: self.proven.0.get(&record.intent).copied(),
-            ..record.clone().into()
+            ..record.clone()
         }
     }
 }
@@ -68,7 +41,8 @@ impl Replicated {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{entry::Grade, evaluate, v2::Entry};
+    use crate::{entry::Entry, evaluate};
+    use protocol::fencing::Grade;
 
     fn configure(state: &mut Replicated, device: &str) {
         let text = format!(

@@ -5,7 +5,8 @@
 //! record is deleted when the node is admitted again, leaves, is fenced, is confirmed as off, or is removed.
 
 use super::MemberState;
-use crate::{ids::NodeName, unfenced::Ground, v2::Entry};
+use crate::entry::Entry;
+use protocol::{ids::NodeName, unfenced::Ground};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

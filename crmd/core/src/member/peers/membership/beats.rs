@@ -1,7 +1,7 @@
 //! Heartbeats to the other members, and the lease that their acknowledgements give.
 
 use super::*;
-use crate::electorate::Majority;
+use protocol::electorate::Majority;
 
 impl Membership {
     /// Whether it is time for this node's heartbeats.
@@ -84,7 +84,7 @@ impl Membership {
         };
         out.push(Command::Send {
             to: to.clone(),
-            message: Message::Heartbeat(beat),
+            message: Message::Beat(beat),
         });
     }
 

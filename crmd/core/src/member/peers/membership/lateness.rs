@@ -5,7 +5,7 @@
 //! heartbeats may be waiting unread. Nothing here shortens the failure time-out.
 
 use super::{Membership, Peer, Reach};
-use crate::settings::Settings;
+use protocol::settings::Settings;
 
 /// A lateness counts half as much after this time.
 const HALF_LIFE_MS: u64 = 60_000;

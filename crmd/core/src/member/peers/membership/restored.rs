@@ -3,7 +3,7 @@
 //! Both send heartbeats that are ignored. The log gives the restored machine another number, but it may need that machine's vote first.
 
 use super::{Membership, Peer};
-use crate::v2::Beat;
+use crate::message::Beat;
 
 impl Membership {
     /// Follows the heartbeats under a peer's name. Returns whether another boot has long taken the place of the known one, although

@@ -3,12 +3,9 @@
 use super::{Membership, Reach};
 use crate::{
     broken::{self, Breakage},
-    command::Severity,
-    ids::NodeName,
-    settings::SHARE,
-    v2::Command,
-    view::Stall,
+    command::{Command, Severity},
 };
+use protocol::{ids::NodeName, settings::SHARE, view::Stall};
 use std::collections::BTreeMap;
 
 /// A stall is remembered for this long.

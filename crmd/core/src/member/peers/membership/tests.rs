@@ -1,5 +1,5 @@
 use super::*;
-use crate::ids::Life;
+use protocol::ids::Life;
 
 fn name(s: &str) -> NodeName {
     s.into()

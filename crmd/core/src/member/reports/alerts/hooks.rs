@@ -3,15 +3,14 @@
 use super::{Event, Teller, calls, problems};
 use crate::{
     attributes,
-    command::Severity,
-    ids::NodeName,
+    command::{Command, Severity},
+    entry::Entry,
     journal::JournalRecord,
     member::{Facts, Outbox, reports::metrics::Counters},
     membership,
-    v2::{Command, Entry},
-    view::Concern,
 };
 use cib::Element;
+use protocol::{ids::NodeName, view::Concern};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What this daemon has already reported or seen.

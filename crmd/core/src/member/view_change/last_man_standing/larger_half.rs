@@ -2,7 +2,6 @@
 //! (safety.md, 19). One node of a pair passes every test here, because it has no other voter on its side.
 
 use crate::{
-    ids::NodeName,
     member::{
         Outbox,
         fencing::{evidence::Proofs, own_orders::AGAIN_MS, pauses::ActivePauses},
@@ -10,10 +9,10 @@ use crate::{
         view_change::takeover::{Half, LogPositions, Race},
     },
     membership::Reach,
-    message::Proof,
-    v2::Message,
+    message::{Message, Proof},
 };
 use cib::fencing::Action;
+use protocol::ids::NodeName;
 
 /// Tells the other voters of a half which nodes are known to be down, because one of them may have the longer log.
 #[derive(Clone, Debug, Default)]

@@ -5,19 +5,15 @@
 //! the last one is.
 
 use crate::{
-    entry::Grade,
-    generation::{ABSENT, Group, Spared},
-    ids::NodeName,
+    generation::{Group, Spared},
     input::DeviceSays,
     member::{
-        fencing::{
-            devices::Devices,
-            evidence::{LastShot, Proofs, Verdict},
-        },
+        fencing::evidence::{LastShot, Proofs, Verdict},
         findings::{CERTAIN_MS, Finding, finding},
     },
     message::Proof,
 };
+use protocol::{devices::Devices, fencing::Grade, ids::NodeName, view::ABSENT};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The pause between two questions about the power of a member that is not fenced yet.

@@ -3,9 +3,8 @@
 use super::{Observed, outside, positions::Positions, reconcile};
 use crate::{
     broken::{self, Omission},
-    command::Severity,
+    command::{Command, Severity},
     generation::{self, Group, Position, Proposal},
-    ids::{Index, NodeName, RaftId, Term},
     invariant::{Checked, ensure},
     member::{
         Outbox,
@@ -18,8 +17,8 @@ use crate::{
         },
     },
     message::Proof,
-    v2::Command,
 };
+use protocol::ids::{Index, NodeName, RaftId, Term};
 use std::{cmp::Reverse, collections::BTreeSet};
 
 /// How long a node supports a proposal.
@@ -170,8 +169,7 @@ impl Ballot {
             && all
                 .clone()
                 .all(|(_, p)| !p.is_unbooted && p.service.is_none())
-            && (seen.may_have_gone_on(&absent, positions)
-                || seen.state.doubts_own_log && present.len() == 1);
+            && (seen.may_have_gone_on(&absent) || seen.state.doubts_own_log && present.len() == 1);
         let is_needed = !founder.can_elect || !is_united || is_unsure;
         let is_confirmed = absent.iter().all(|node| {
             positions.confirmed_by(&seen.confirmed, node).is_some() || seen.is_reported_off(node)

@@ -11,15 +11,17 @@
 use super::{Confirmed, Observed, positions::Positions, reconcile};
 use crate::{
     broken::{self, Breakage, Omission},
-    generation::{self, ABSENT, Position, is_foreign},
-    ids::{NodeName, RaftId},
-    level::Level,
+    generation::{self, Position, is_foreign},
     member::{
         findings::{Finding, LASTING_MS, finding},
         peers::roster::Roster,
         quorum::Quorum,
         view_change::{own_state::OwnState, reinstalled::Successors, takeover::names},
     },
+};
+use protocol::{
+    ids::{NodeName, RaftId},
+    view::ABSENT,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -120,7 +122,7 @@ impl BootGuard {
             return false;
         }
         let unknown = unknown(seen, positions);
-        let are_too_few = !seen.may_have_gone_on(&unknown, positions);
+        let are_too_few = !seen.may_have_gone_on(&unknown);
         are_too_few && seen.quorum.has_listened()
             || positions
                 .all()
@@ -178,7 +180,6 @@ impl BootGuard {
                 .has_only_voter(quorum.roster.identity.member.raft_id)
             && !quorum.roster.is_unbooted()
             && quorum.roster.members.len() > 1
-            && quorum.log.level() >= Level::THREE
             && !quorum.ignores_quorum()
             && !distrusts_log
             && !broken::omits(Omission::OwnDiskIsBelieved)
@@ -272,17 +273,9 @@ impl Observed<'_> {
     }
 
     /// Whether there may have been a later generation while the nodes that are here were off: of these members, or of suspects.
-    /// Release 0.2.0 does not begin a generation for suspects, so nobody waits for that beside it.
-    pub(super) fn may_have_gone_on(
-        &self,
-        absent: &BTreeSet<NodeName>,
-        positions: &Positions,
-    ) -> bool {
-        let are_all_new = positions
-            .all()
-            .all(|(_, position)| position.spares.is_some());
+    pub(super) fn may_have_gone_on(&self, absent: &BTreeSet<NodeName>) -> bool {
         self.quorum.could_go_on(absent.iter()) && !self.quorum.ignores_quorum()
-            || are_all_new && self.quorum.suspects().next().is_some()
+            || self.quorum.suspects().next().is_some()
     }
 
     fn hears_serving_coordinator(&self) -> bool {

@@ -3,13 +3,13 @@
 use super::Confirmed;
 use crate::{
     generation::{Position, is_foreign},
-    ids::{NodeName, Term},
     member::{
         Outbox, findings::LASTING_MS, peers::roster::Roster, quorum::Quorum,
         view_change::own_state::OwnState,
     },
-    v2::Message,
+    message::Message,
 };
+use protocol::ids::{NodeName, Term};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A position is repeated after this many heartbeat intervals.
@@ -58,7 +58,7 @@ impl Positions {
                     .insert(from.clone(), ((**position).clone(), roster.ms()));
                 position.term
             }
-            Message::Heartbeat(beat) => beat.term,
+            Message::Beat(beat) => beat.term,
             Message::Ask { term, .. } | Message::Order { term, .. } => *term,
             _ => 0,
         };

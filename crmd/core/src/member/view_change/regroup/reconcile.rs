@@ -3,19 +3,17 @@
 
 use super::positions::Positions;
 use crate::{
-    command::Severity,
-    electorate::Majority,
+    command::{Command, Severity},
     evaluate,
     generation::{self, Position, Service},
-    ids::NodeName,
     member::{
         Outbox,
         findings::{CERTAIN_MS, Finding, LASTING_MS, finding},
         quorum::Quorum,
         view_change::own_state::OwnState,
     },
-    v2::Command,
 };
+use protocol::{electorate::Majority, ids::NodeName};
 
 /// Pause between two attempts to copy a log.
 const AGAIN_MS: u64 = 2_000;

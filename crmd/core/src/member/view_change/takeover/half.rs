@@ -3,13 +3,15 @@
 use crate::{
     broken::{self, Breakage},
     command::is_half,
-    electorate::Majority,
-    ids::{NodeName, RaftId},
     member::{
         peers::roster::Roster, quorum::Quorum,
         view_change::last_man_standing::larger_half::holds_together,
     },
     membership::Reach,
+};
+use protocol::{
+    electorate::Majority,
+    ids::{NodeName, RaftId},
 };
 use std::collections::BTreeSet;
 

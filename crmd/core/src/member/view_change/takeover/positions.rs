@@ -3,11 +3,11 @@
 
 use crate::{
     attributes::Published,
-    ids::{NodeName, Stamp},
     member::{peers::roster::Roster, quorum::Quorum},
     message::NodeStatus,
     status::Statuses,
 };
+use protocol::ids::{NodeName, Stamp};
 use std::collections::BTreeMap;
 
 /// The positions of the members that have rebooted. Those of the others are in their statuses.

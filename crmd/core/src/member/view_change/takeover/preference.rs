@@ -1,16 +1,14 @@
 //! Works out what the log should say in advance of a race: which half is preferred, and how slow a device can be (safety.md, 19).
 
 use crate::{
-    entry::Worth,
-    ids::{NodeName, Stamp},
-    level::Level,
+    entry::{Entry, Worth},
     member::{
         fencing::{delays::Delays, own_orders::AGAIN_MS},
         quorum::Quorum,
     },
     status::{HeldStatus, Statuses},
-    v2::Entry,
 };
+use protocol::ids::{NodeName, Stamp};
 use std::{cmp::Reverse, collections::BTreeMap};
 
 /// What this node knows for the next preference entry.
@@ -47,9 +45,8 @@ impl Weighing {
         let best = all
             .iter()
             .max_by_key(|(n, worth)| (**worth, Reverse(quorum.roster.raft_id_of(n))));
-        let delays = (quorum.log.level() >= Level::FIVE).then_some(delays);
-        let delayed = match (delays, Vec::from_iter(all.keys()).as_slice()) {
-            (Some(delays), [one, other]) if !has_priority_delay => delays.head_start(one, other),
+        let delayed = match Vec::from_iter(all.keys()).as_slice() {
+            [one, other] if !has_priority_delay => delays.head_start(one, other),
             _ => None,
         };
         let node = delayed.map_or(best?.0, |(node, _)| node).clone();
@@ -65,7 +62,7 @@ impl Weighing {
         let times = &quorum.log.fence_times;
         let changes = is_slower
             || !times.are_agreed()
-            || delays.is_some_and(|delays| *delays != quorum.log.delays)
+            || *delays != quorum.log.delays
             || known.is_none_or(|p| p.node != node || p.worth != worth);
         changes.then_some(Entry::Preferred {
             node,

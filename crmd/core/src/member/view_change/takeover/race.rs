@@ -3,7 +3,6 @@
 use super::{Half, turn::ECHO_MAX_MS};
 use crate::{
     entry::Worth,
-    ids::{Index, NodeName},
     member::{
         fencing::{
             evidence::Proofs, own_access::OwnAccess, pauses::ActivePauses, policy::Policy,
@@ -13,9 +12,12 @@ use crate::{
         quorum::Quorum,
     },
     membership::Peer,
-    settings::Settings,
     state::Replicated,
     status::Statuses,
+};
+use protocol::{
+    ids::{Index, NodeName},
+    settings::Settings,
 };
 use std::collections::BTreeMap;
 

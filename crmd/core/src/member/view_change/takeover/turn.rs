@@ -1,10 +1,8 @@
 //! When this node fences a node of the other half: in its turn, and only when the devices answer (safety.md, 19).
 
 use super::{ECHO_FORGOTTEN_MS, Race, Takeover};
-use crate::{
-    ids::NodeName,
-    member::{fencing::lifecycle::Phase, quorum::Quorum},
-};
+use crate::member::{fencing::lifecycle::Phase, quorum::Quorum};
+use protocol::ids::NodeName;
 
 /// Delay before a node is fenced again if the device only accepted the last reset command; doubled each time. The reset
 /// may come when the node has long since rebooted, and look like another loss.

@@ -1,13 +1,7 @@
 use super::*;
-use crate::{
-    confirmation::Confirmation,
-    entry::{self, Grade},
-    evaluate,
-    lockspaces::Stop,
-    state::Replicated,
-    unfenced::Ground,
-};
+use crate::{evaluate, state::Replicated};
 use cib::Element;
+use protocol::{confirmation::Confirmation, fencing::Grade, lockspaces::Stop, unfenced::Ground};
 
 fn life(number: u64, boot: &str) -> Life {
     let id = boot.to_owned();
@@ -28,11 +22,11 @@ impl Log {
         log.0.cib = Element::parse(&text).unwrap();
         log.0.digest = evaluate::digest(&log.0.cib);
         for (node, raft_id) in [("a", 1), ("b", 2)] {
-            log.add(Entry::MemberAdded(entry::Member {
+            log.add(Entry::MemberAdded(protocol::member::Member {
                 node: node.into(),
                 raft_id,
                 addresses: Vec::new(),
-                ports: entry::Ports::default(),
+                ports: protocol::member::Ports::default(),
             }));
             log.admit(node, life(1, "first"));
             log.join(node, 1);
