@@ -113,7 +113,7 @@ pub(super) fn note(cib: &Element) -> Option<Problem> {
                 "An earlier release has converted {names} from keepalived. Unlike keepalived, it moves addresses one by one, does not \
                  take them from a node that hangs, and runs no notify script."
             ),
-            "convert the files again; see 'Converting again' in docs/keepalived.md",
+            "convert the files again; see 'Converting again' in docs/upgrading.md",
         )
     })
 }
