@@ -12,7 +12,7 @@ use protocol::{
     request::{self, Refusal, RefusalKind, Request, Response},
     view::NodeView,
 };
-use recorder::{Answer, Question, Reply};
+use recorder::{Question, Reply};
 use std::{
     cell::Cell,
     future::Future,
@@ -397,14 +397,6 @@ impl Daemon {
             Response::PrivateAttributes(all) => Ok(Reports::from_private_attributes(&view, &all)),
             other => Err(DaemonError::Answer(format!("{other:?}"))),
         }
-    }
-
-    /// [`Self::ask_recorder`] without details.
-    ///
-    /// # Errors
-    /// The same as there.
-    pub fn recorded(&mut self, question: &Question) -> Result<Answer, DaemonError> {
-        self.ask_recorder(question).map(Answer::from)
     }
 
     /// Asks the flight recorder.

@@ -20,7 +20,7 @@ use protocol::{
     request::{Request as CoreRequest, Response as CoreResponse},
     view::NodeView,
 };
-use recorder::{Question, ledger::STOP_REQUEST};
+use recorder::{Question, STOP_REQUEST};
 use std::{path::PathBuf, pin::Pin, sync::Arc, time::Duration};
 use tokio::sync::{Mutex, oneshot};
 use tokio_stream::wrappers::WatchStream;

@@ -17,7 +17,7 @@ use protocol::{
     fencing::Grade,
     request::{Request, Response},
 };
-use recorder::{Answer, Question, search::Query};
+use recorder::{Question, Reply, search::Query};
 use std::{
     collections::BTreeMap,
     fs, io,
@@ -192,15 +192,15 @@ fn check_record(stored: &Stored) {
     if !record.exists() {
         return;
     }
-    let ask = |question| recorder::answer(&record, &question).unwrap();
-    let Answer::Events(found) = ask(Question::Events(Query::since(0))) else {
+    let ask = |question| recorder::reply(&record, &question).unwrap();
+    let Reply::Events(found) = ask(Question::Events(Query::since(0))) else {
         panic!("no events");
     };
     // From 0.3.0 on, a line with a checksum follows each event.
     let text = stored.text("state/recorder/events/open");
     let lines = text.lines().filter(|line| !line.starts_with('#')).count();
     assert_eq!(found.events.len(), lines);
-    let Answer::State(last) = ask(Question::State(found.events[lines - 1].at_ms + 60_000)) else {
+    let Reply::State(last) = ask(Question::State(found.events[lines - 1].at_ms + 60_000)) else {
         panic!("no state");
     };
     check_document(stored, &Element::parse(&last.xml).unwrap());

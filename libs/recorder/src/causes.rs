@@ -3,7 +3,6 @@
 //! An operation names its transition, and a fencing its target, so those links are certain. What led to a decision is inferred:
 //! it is the last thing that happened since the decision before, or a graver one just before that.
 
-pub use crate::compat::{cleanup_word, is_cleanup_request, link};
 use crate::{
     Deed,
     event::{Occurrence, Operation, What},

@@ -1,6 +1,5 @@
 //! What can happen in a cluster, as plain data. Readers put it into words.
 
-pub use crate::compat::Event;
 use crate::{Deed, PlannedChange};
 use cib::{
     Element,
@@ -11,9 +10,9 @@ use protocol::{confirmation::Confirmation, fencing::Grade, record::Record};
 use scheduler::history::is_degraded;
 use serde::{Deserialize, Serialize};
 
-/// Something that happened. It succeeds [`Event`], whose readers take its JSON for their own.
+/// Something that happened.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(from = "crate::compat::AnyEvent")]
+#[serde(from = "crate::stored::StoredEvent")]
 pub struct Occurrence {
     /// When, in milliseconds since the epoch, by the coordinator's clock as far as the node that saw it knew that.
     pub at_ms: i64,

@@ -9,7 +9,6 @@
 pub mod causes;
 mod change;
 mod checksum;
-mod compat;
 mod deed;
 pub mod event;
 pub mod ledger;
@@ -19,11 +18,13 @@ mod segment;
 pub mod states;
 mod steps;
 pub mod store;
+mod stored;
+mod words;
 
 pub use change::{ChangeAction, PlannedChange};
-pub use compat::{Answer, Change, Event, answer};
 pub use deed::{Deed, DrillStage};
 pub use event::{Details, Occurrence, What, means_silence};
+pub use words::{STOP_REQUEST, says_deleted};
 
 use serde::{Deserialize, Serialize};
 use std::{
@@ -46,7 +47,7 @@ pub enum Question {
     State(i64),
 }
 
-/// The reply to a [`Question`]. It succeeds [`Answer`], whose readers take its JSON for their own.
+/// The reply to a [`Question`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Reply {
     /// The events.

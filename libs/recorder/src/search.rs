@@ -1,6 +1,5 @@
 //! Finds events in a record.
 
-pub use crate::compat::{Found, events};
 use crate::{
     Occurrence, ReadError,
     causes::{LATE_MS, SOON_MS},

@@ -29,7 +29,7 @@ pub(crate) struct Header {
     pub(crate) to_ms: i64,
     /// The size of its lines.
     bytes: usize,
-    /// The CRC-32 of its compressed lines; release 0.2.0 has none.
+    /// The CRC-32 of its compressed lines; old stored data has none.
     crc: Option<u32>,
     pub(crate) holdings: Holdings,
     /// When its lines say that the clock was set, and by how much.

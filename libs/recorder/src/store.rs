@@ -3,10 +3,9 @@
 //! A tape is what one run of one daemon has written. Its lines are numbered and always passed on in order, so one number per
 //! tape says what a node has ([`Holdings`]), and copies can be merged in any order without a quorum.
 
-pub use crate::compat::write_event;
 use crate::{
     checksum,
-    compat::AnyEvent,
+    stored::StoredEvent,
     event::{Details, Occurrence, Operation, What},
     line::{self, Kind, Line},
     segment::{self, DAMAGED, NEW, OPEN, Open, Segment},
@@ -80,6 +79,11 @@ pub fn write(lines: &mut Vec<u8>, place: (&str, u64), at_ms: i64, what: &What, d
     line::write(lines, kind, at_ms, place, &event);
 }
 
+/// Appends the line of an event that has no details.
+pub fn write_event(lines: &mut Vec<u8>, place: (&str, u64), at_ms: i64, what: &What) {
+    write(lines, place, at_ms, what, &Details::default());
+}
+
 /// Reads the event of a line. `None` if it is damaged or of an unknown kind. Details that cannot be read count as missing.
 pub(crate) fn read(line: &Line<'_>) -> Option<Occurrence> {
     #[derive(Deserialize)]
@@ -90,7 +94,7 @@ pub(crate) fn read(line: &Line<'_>) -> Option<Occurrence> {
     let fields =
         has_details.then(|| serde_json::from_slice::<BTreeMap<&str, Fields>>(line.json).ok());
     let fields = fields.flatten().and_then(|one| one.into_values().next());
-    let event = AnyEvent {
+    let event = StoredEvent {
         at_ms: line.at_ms,
         by: line.node().to_owned(),
         what: serde_json::from_slice(line.json).ok()?,
@@ -142,7 +146,7 @@ impl Store {
             open: Vec::new(),
             places: BTreeMap::new(),
         };
-        // The checksums make the file of an earlier release longer, and a full disk must not cost its lines.
+        // The checksums make a file of old stored data longer, and a full disk must not cost its lines.
         store.file.set_len(0)?;
         store.add(&left.lines)?;
         store.sync()?;

@@ -2,7 +2,7 @@
 /// It is exhaustive because only its JSON ever changes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Body {
-    /// of a type in `crmd_core::v2::calls`
+    /// of a type in `protocol::calls`
     #[prost(bytes = "vec", tag = "1")]
     pub json: ::prost::alloc::vec::Vec<u8>,
 }

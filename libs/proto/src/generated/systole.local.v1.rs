@@ -57,7 +57,7 @@ pub struct RecordedRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecordedReply {
-    /// JSON of recorder::Answer
+    /// JSON of recorder::Reply
     #[prost(bytes = "vec", tag = "1")]
     pub answer: ::prost::alloc::vec::Vec<u8>,
 }

@@ -1,10 +1,10 @@
-//! The details of events: they are stored beside the words, which is all that an earlier release reads and writes.
+//! The details of events: they are stored beside the words, which are all that old stored data has.
 
 #![allow(clippy::unwrap_used)] // nothing here but tests
 
 use protocol::{confirmation::Confirmation, fencing::Grade};
 use recorder::{
-    Answer, Details, Question, Reply, What,
+    Details, Question, Reply, What,
     event::{Fenced, Step},
     search::Query,
     store::{self, Store},
@@ -47,13 +47,11 @@ fn cut_off() -> (What, Vec<u8>) {
 }
 
 #[test]
-fn an_earlier_release_reads_the_line_and_the_reply_without_the_details() {
+fn the_details_are_stored_beside_the_event_and_sent_with_it() {
     let (what, line) = cut_off();
     let json = line.rsplit(|byte| *byte == b'\t').next().unwrap();
     assert_eq!(serde_json::from_slice::<What>(json).unwrap(), what);
     let sent = serde_json::to_string(&reply_from(&line)).unwrap();
-    let old = serde_json::from_str(&sent).unwrap();
-    assert!(matches!(old, Answer::Events(found) if found.events[0].what == what));
     let (_, details) = first(serde_json::from_str(&sent).unwrap()).unwrap();
     assert_eq!(details.confirmation, Some(Confirmation::CutOff));
 }
@@ -96,12 +94,12 @@ fn words_are_read_only_if_there_are_no_details_that_can_be() {
         stored(r#","details":{"plan":[{"action":"later","subject":"data"}]}"#),
         "words"
     );
-    let of_old_daemon = format!(
+    let without_details = format!(
         r#"{{"Events":{{"events":[{{"at_ms":1,"by":"alpha","what":{}}}],"begins_ms":1,"damaged":[]}}}}"#,
         decided("")
     );
     assert_eq!(
-        subject(serde_json::from_str(&of_old_daemon).unwrap()),
+        subject(serde_json::from_str(&without_details).unwrap()),
         "words"
     );
 }

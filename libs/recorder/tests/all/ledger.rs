@@ -7,13 +7,13 @@ use protocol::{
     record::{Record, RecordKind},
 };
 use recorder::{
-    Event, What, causes,
+    Occurrence, What, causes,
     event::{Failure, Fenced, Operation, Role},
     ledger,
 };
 
 /// Operations take 10 ms, a node is lost after 1500 ms, and a monitor succeeded 1000 ms before it fails.
-fn event(line: &str) -> Event {
+fn event(line: &str) -> Occurrence {
     let words: Vec<&str> = line.split_whitespace().collect();
     let (at_ms, node) = (
         words[0].parse().unwrap(),
@@ -45,7 +45,7 @@ fn event(line: &str) -> Event {
             "root/systole",
             &words[1].into(),
             RecordKind::Done,
-            &[ledger::STOP_REQUEST.to_owned()],
+            &[recorder::STOP_REQUEST.to_owned()],
         )),
         "leads" => What::Coordinates,
         "clears" => What::Decided {
@@ -71,11 +71,7 @@ fn event(line: &str) -> Event {
         }),
         name => What::Operation(operation(name, node, at_ms, words.get(4) == Some(&"fails"))),
     };
-    Event {
-        at_ms,
-        by: words[1].to_owned(),
-        what,
-    }
+    Occurrence::from_words(at_ms, words[1].to_owned(), what)
 }
 
 fn operation(name: &str, resource: String, at_ms: i64, fails: bool) -> Operation {
@@ -99,8 +95,8 @@ fn operation(name: &str, resource: String, at_ms: i64, fails: bool) -> Operation
 }
 
 fn outages(transcript: &str, lost: &[&str]) -> Vec<String> {
-    let events: Vec<Event> = transcript.split(';').map(event).collect();
-    let ledger = ledger::add_up(&events, &causes::link(&events), lost);
+    let events: Vec<Occurrence> = transcript.split(';').map(event).collect();
+    let ledger = ledger::of(&events, &causes::of(&events), lost);
     let all = ledger
         .iter()
         .flat_map(|(of, account)| account.outages.iter().map(move |o| (of, o)));

@@ -33,7 +33,7 @@ fn write(store: &mut Store, tape: &str, numbers: RangeInclusive<u64>) {
 }
 
 fn times(directory: &Path) -> Vec<i64> {
-    let found = search::events(directory, &Query::since(0)).unwrap();
+    let found = search::find(directory, &Query::since(0)).unwrap();
     found.events.iter().map(|event| event.at_ms).collect()
 }
 
@@ -115,7 +115,7 @@ fn damage_costs_only_what_is_damaged() {
         701..=702,
     );
     assert_eq!(
-        search::events(dir.path(), &Query::since(0))
+        search::find(dir.path(), &Query::since(0))
             .unwrap()
             .damaged,
         [first]
@@ -169,9 +169,9 @@ fn a_search_for_a_resource_finds_the_causes_of_its_decisions() {
         resources: vec!["web".to_owned()],
         ..Query::since(0)
     };
-    let found = search::events(dir.path(), &query).unwrap().events;
+    let found = search::find(dir.path(), &query).unwrap().events;
     assert_eq!(found.iter().map(|e| e.at_ms).collect::<Vec<_>>(), wanted);
-    let of_nodes = search::events(dir.path(), &Query::of_nodes(0)).unwrap();
+    let of_nodes = search::find(dir.path(), &Query::of_nodes(0)).unwrap();
     assert_eq!(of_nodes.events, []);
 }
 
@@ -278,7 +278,7 @@ fn events_are_in_their_true_order_and_distance_after_the_clocks_were_set() {
             (NOON_MS + 800, 901),
             (NOON_MS + 1_800, 100),
         ] {
-            let found = search::events(dir.path(), &Query::since(since_ms)).unwrap();
+            let found = search::find(dir.path(), &Query::since(since_ms)).unwrap();
             let times = found.events.iter().filter_map(|event| match event.what {
                 What::Dropped { count } => Some((event.at_ms, count.cast_signed())),
                 _ => None,
@@ -326,7 +326,7 @@ fn deeds_are_found_without_the_changes_around_them() {
     details.deed = Some(deed);
     let mut lines = Vec::new();
     write_event(&mut lines, ("alpha/1", 1), 1, &change);
-    // Earlier releases wrote no details.
+    // Old stored data has no details.
     write_event(&mut lines, ("alpha/1", 2), 2, &done);
     recorder::store::write(&mut lines, ("alpha/1", 3), 3, &done, &details);
     Store::open(dir.path(), LIMIT).unwrap().add(&lines).unwrap();
@@ -343,7 +343,7 @@ fn a_flipped_bit_is_neither_shown_nor_passed_on() {
         let lines = open().missing(&Default::default(), |_| true, usize::MAX);
         String::from_utf8_lossy(&lines).into_owned()
     };
-    let found = || search::events(dir.path(), &Query::since(0)).unwrap();
+    let found = || search::find(dir.path(), &Query::since(0)).unwrap();
     write(&mut open(), "alpha/1", 1..=5);
     let (true_lines, true_events) = (offered(), found().events);
     assert_eq!(true_events.len(), 5);

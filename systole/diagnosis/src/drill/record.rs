@@ -1,9 +1,5 @@
 //! What readers make of the deeds that drills leave in the cluster's history.
 
-mod compat;
-
-pub use compat::{Line, periods, proved, withdrawn};
-
 use super::Placement;
 use crate::history::{self, Story};
 use client::{Failure, daemon::Daemon, source::Source, time};
@@ -187,13 +183,15 @@ mod tests {
             (85, "drill was interrupted: standby beta"),
             (90, "drill began: move site"),
         ];
-        assert_eq!(periods(deeds.into_iter()), [1..=5, 80..=85]);
+        let deeds = deeds.map(|(at_ms, line)| (at_ms, Deed::of_line(line).unwrap()));
+        let periods = periods_of(deeds.iter().map(|(at_ms, deed)| (*at_ms, deed)));
+        assert_eq!(periods, [1..=5, 80..=85]);
     }
 
     #[test]
     fn many_names_are_proved_in_lines_that_the_history_keeps_whole() {
         let names: Vec<String> = (0..40).map(|n| format!("resource-{n}")).collect();
-        let lines = proved(&names);
+        let lines = Deed::Proved(names.clone()).lines();
         assert!(lines.iter().all(|line| line.len() <= 200), "{lines:?}");
         let mut deeds = vec![Deed::Drill(Began, "fence beta".to_owned())];
         deeds.extend(lines.iter().filter_map(|line| Deed::of_line(line)));

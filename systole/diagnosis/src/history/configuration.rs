@@ -6,7 +6,7 @@ use protocol::{
     record::{History, Record, RecordKind},
     request::{Request, Response},
 };
-use recorder::ledger::says_deleted;
+use recorder::says_deleted;
 use scheduler::view::{ResourceIndex, View};
 
 /// A configuration change at most this long before a failure may be its cause.

@@ -45,11 +45,7 @@ pub(crate) fn requests(daemon: &mut Daemon) -> Vec<Occurrence> {
 }
 
 fn event(at_s: i64, by: &str, what: What) -> Occurrence {
-    Occurrence::from(recorder::Event {
-        at_ms: at_s.saturating_mul(1_000),
-        by: by.to_owned(),
-        what,
-    })
+    Occurrence::from_words(at_s.saturating_mul(1_000), by.to_owned(), what)
 }
 
 fn request(record: Record) -> Occurrence {

@@ -618,11 +618,7 @@ mod tests {
             changes: vec!["Stop db:0 ( beta ) due to node availability".to_owned()],
             more: 0,
         };
-        let event = Occurrence::from(recorder::Event {
-            at_ms: 0,
-            by: "alpha".to_owned(),
-            what,
-        });
+        let event = Occurrence::from_words(0, "alpha".to_owned(), what);
         let is_shown = |resource: &str, node: &str| {
             let (resources, node) = (vec![resource.to_owned()], Some(node.to_owned()));
             Filter {

@@ -8,7 +8,7 @@ use cib::{
 };
 use client::daemon::Daemon;
 use protocol::record::RecordKind;
-use recorder::{Deed, Occurrence, What, ledger::says_deleted, search::Query};
+use recorder::{Deed, Occurrence, What, says_deleted, search::Query};
 use scheduler::{base_name, view::View};
 use std::borrow::Cow;
 
@@ -186,7 +186,7 @@ pub(super) mod tests {
 
     fn event(by: &str, what: What) -> Occurrence {
         let (at_ms, by) = (0, by.to_owned());
-        Occurrence::from(recorder::Event { at_ms, by, what })
+        Occurrence::from_words(at_ms, by, what)
     }
 
     fn operation(name: &str, node: &str, fails: bool) -> Occurrence {
