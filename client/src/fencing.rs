@@ -74,22 +74,17 @@ impl Fencing {
     ) -> Result<(), DaemonError> {
         let call = ToFencer::CorrectCredentials {
             device: device.to_owned(),
-            changes: changes.clone(),
+            changes,
         };
-        let calling = calls::call::<Answer>(self.channel.clone(), &call);
-        let answer = self
-            .runtime
-            .block_on(async { timeout(ANSWER_LIMIT, calling).await });
+        self.call(&call, ANSWER_LIMIT).map(drop)
+    }
+
+    fn call(&self, call: &ToFencer, limit: Duration) -> Result<Answer, DaemonError> {
+        let calling = calls::call(self.channel.clone(), call);
+        let answer = self.runtime.block_on(async { timeout(limit, calling).await });
         let late = |_| Err(Status::deadline_exceeded("stonithd did not answer in time"));
-        match answer.unwrap_or_else(late).map_err(DaemonError::Status)? {
-            Some(_) => Ok(()),
-            // The daemon of release 0.5.0 takes a device without an agent for a correction.
-            None => self.register(RegisterRequest {
-                device: device.to_owned(),
-                parameters: changes.into_iter().collect(),
-                ..RegisterRequest::default()
-            }),
-        }
+        let answer = answer.unwrap_or_else(late).map_err(DaemonError::Status)?;
+        answer.ok_or_else(|| DaemonError::Status(calls::unknown()))
     }
 
     fn can(&mut self, target: &str) -> Result<Vec<Device>, DaemonError> {
@@ -190,24 +185,10 @@ impl Fencing {
             attempt: attempt.clone(),
             timeout_ms,
         };
-        let calling = calls::call::<Answer>(self.channel.clone(), &call);
-        let answer = self
-            .runtime
-            .block_on(async { timeout(limit + ANSWER_LIMIT, calling).await });
-        let late = |_| Err(Status::deadline_exceeded("stonithd did not answer in time"));
-        if let Some(Answer::Routed { outcome, .. }) =
-            answer.unwrap_or_else(late).map_err(DaemonError::Status)?
-        {
-            return Ok(outcome);
+        match self.call(&call, limit + ANSWER_LIMIT)? {
+            Answer::Routed { outcome } => Ok(outcome),
+            other => Err(DaemonError::Answer(format!("{other:?}"))),
         }
-        // The daemon of release 0.5.0 keeps trying until the time is up.
-        let server = self.route(RouteRequest {
-            device: device.to_owned(),
-            address: attempt.address.to_string(),
-            to: attempt.to.map(|to| to.to_string()).unwrap_or_default(),
-            timeout_ms,
-        });
-        server.map(|server| Outcome::of(Ok(server)))
     }
 
     /// Orders a fencing action and waits for its result. The time-out is that of each device, so this waits for as long as the

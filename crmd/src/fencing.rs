@@ -159,10 +159,7 @@ impl Fencing {
         };
         match calls::call(channel, &ToFencer::fence(order, without, is_resumed)).await {
             Ok(Some(answer)) => self.outcome(answer),
-            Ok(None) => failed(
-                "the fencing daemon is of an earlier release: run systole cluster restart"
-                    .to_owned(),
-            ),
+            Ok(None) => failed(calls::unknown().message().to_owned()),
             Err(status) => failed(status.message().to_owned()),
         }
     }

@@ -36,7 +36,7 @@ const EAGER: Duration = Duration::from_millis(10);
 /// Time-out for an answer that the local crmd can give on its own.
 const STATE_LIMIT: Duration = Duration::from_secs(5);
 
-/// The parts of crmd's state that matter here. Fields that an older crmd does not send stay empty.
+/// The parts of crmd's state that matter here.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct View {

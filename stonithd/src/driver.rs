@@ -17,7 +17,7 @@ use std::{
 use stonithd_core::{
     Call, CallResult, ClientId, Fencer, HistoryState, Input, PowerSource, Registration, Reply,
     Severity, Verb,
-    v2::{Command, Job},
+    Command, Job,
 };
 use tokio::{
     sync::{mpsc, oneshot},

@@ -31,7 +31,7 @@ use protocol::{
 };
 use std::{collections::BTreeMap, net::IpAddr, path::Path, sync::Arc, time::Duration};
 use stonithd_core::{
-    Call, CallResult, Input, Registration, Reply, Request as CoreFenceRequest, v2::Job,
+    Call, CallResult, Input, Registration, Reply, Request as CoreFenceRequest, Job,
 };
 use stonithd_plugins::{Route, fault::Fault, routing};
 use tokio::sync::oneshot;
@@ -479,10 +479,8 @@ impl Fencing for Service {
         &self,
         request: Request<FenceRequest>,
     ) -> Result<Response<FenceReply>, Status> {
-        // This is how crmd of release 0.5.0 marks a resumed order.
-        let is_resumed = request.metadata().contains_key(proto::RESUMED_HEADER);
         let (_, extensions, order) = request.into_parts();
-        self.carry_out(&extensions, order, Job::from, is_resumed)
+        self.carry_out(&extensions, order, Job::from, false)
             .await
             .map(Response::new)
     }
@@ -526,12 +524,8 @@ impl Fencing for Service {
         }
         let caller = self.authorise_to_change(request.extensions()).await?;
         let asked = request.into_inner();
-        // This is how the tools of release 0.5.0 correct credentials.
         if asked.agent.is_empty() && !asked.device.is_empty() && !asked.remove {
-            let changes = asked.parameters.into_iter().collect();
-            self.correct_credentials(caller, asked.device, changes)
-                .await?;
-            return Ok(Response::new(RegisterReply {}));
+            return Err(Status::invalid_argument("a fence device needs an agent"));
         }
         let deed = if asked.remove {
             "removal"

@@ -40,9 +40,6 @@ pub mod calls {
     include!("generated/systole.calls.v1.rs");
 }
 
-/// The header with which release 0.5.0 marks a fencing order that an earlier coordinator may have given too.
-pub const RESUMED_HEADER: &str = "systole-resumed";
-
 /// Version of the wire protocol. Members with different versions refuse each other.
 pub const PROTOCOL_VERSION: u32 = 1;
 

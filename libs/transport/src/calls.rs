@@ -23,7 +23,7 @@ pub async fn call<A: DeserializeOwned>(
 /// Reads a call.
 ///
 /// # Errors
-/// It is of a later version, which makes its caller fall back on an earlier form.
+/// It is of a later version.
 pub fn read<C: DeserializeOwned>(body: &Body) -> Result<C, Status> {
     serde_json::from_slice(&body.json).map_err(|_| unknown())
 }

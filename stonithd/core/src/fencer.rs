@@ -166,14 +166,9 @@ impl Fencer {
     /// Returns the next command to carry out, oldest first.
     pub fn next_command(&mut self) -> Option<Command> {
         self.commands.pop_front().or_else(|| {
-            let (line, reason) = self.poll_failed_power_on()?;
+            let (line, reason) = self.take_failed_power_on()?;
             Some(Command::PowerOnFailed { line, reason })
         })
-    }
-
-    /// The released form of [`Self::next_command`], without what [`Self::poll_failed_power_on`] returns.
-    pub fn poll_command(&mut self) -> Option<crate::Command> {
-        std::iter::from_fn(|| self.commands.pop_front()).find_map(Command::released)
     }
 
     /// Returns when [`Input::Tick`] is due, in milliseconds of the monotonic clock.

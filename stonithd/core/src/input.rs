@@ -155,6 +155,17 @@ impl Job {
     }
 }
 
+/// Derives the purpose from the request's id. A request that another node's fencing daemon relays does not state its purpose.
+impl From<Request> for Job {
+    fn from(request: Request) -> Self {
+        let id = request.whole_intent();
+        let purpose = Purpose::of(id).unwrap_or(Purpose::Unknown);
+        let reboot = id.strip_suffix(&Purpose::EndOfReboot.id(""));
+        let ends_reboot = reboot.map(str::to_owned);
+        Self::new(request, purpose, ends_reboot)
+    }
+}
+
 impl std::ops::Deref for Job {
     type Target = Request;
 

@@ -9,7 +9,7 @@ use protocol::{
     calls::{Answer, ToFencer},
     fencing::FenceOrder,
 };
-use stonithd_core::v2::Job;
+use stonithd_core::Job;
 use tonic::{Request, Response, Status};
 use transport::calls;
 

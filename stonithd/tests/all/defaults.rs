@@ -122,7 +122,7 @@ fn story(setup: [Input; 2], request: Request, behaviour: Behaviour) -> Vec<Strin
     let mut lines = vec![format!("{facts:?}")];
     fencer.handle(now, Input::Request { client: 1, request });
     loop {
-        match (fencer.poll_command(), fencer.poll_timeout()) {
+        match (fencer.next_command(), fencer.poll_timeout()) {
             (Some(Command::Call { run, call }), _) => {
                 lines.push(format!(
                     "{}: {} within {}",

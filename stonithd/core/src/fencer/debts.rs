@@ -36,8 +36,8 @@ impl Fencer {
         &self.debts.saved
     }
 
-    /// Returns the line and the reason of the next [`Command::PowerOnFailed`], for a shell that uses [`Self::poll_command`].
-    pub fn poll_failed_power_on(&mut self) -> Option<(String, String)> {
+    /// Returns the line and the reason of the next [`Command::PowerOnFailed`].
+    pub(super) fn take_failed_power_on(&mut self) -> Option<(String, String)> {
         let is_busy = |node: &String| self.operations.values().any(|o| o.request.target == *node);
         let target = self.debts.failed.keys().find(|n| !is_busy(n))?.clone();
         let reason = self.debts.failed.remove(&target)?;

@@ -135,7 +135,7 @@ fn played(fencer: &mut Fencer, now: &mut Now, fates: &[Fate]) -> (Vec<String>, O
     let (mut calls, mut answer) = (Vec::new(), None);
     loop {
         let mut inputs = VecDeque::new();
-        while let Some(command) = fencer.poll_command() {
+        while let Some(command) = fencer.next_command() {
             match command {
                 Command::Call { run, call } => {
                     let device: usize = call.device[1..].parse().unwrap();

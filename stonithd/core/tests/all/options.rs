@@ -93,7 +93,7 @@ impl Player {
     fn play(&mut self) {
         loop {
             let commands: Vec<Command> =
-                std::iter::from_fn(|| self.fencer.poll_command()).collect();
+                std::iter::from_fn(|| self.fencer.next_command()).collect();
             let said: Vec<String> = commands.iter().filter_map(said).collect();
             if !said.is_empty() {
                 let at = match self.now.mono_ms {

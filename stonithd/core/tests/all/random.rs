@@ -52,7 +52,7 @@ struct World {
 
 impl World {
     fn drain(&mut self, fencer: &mut Fencer, seed: u64) {
-        while let Some(command) = fencer.poll_command() {
+        while let Some(command) = fencer.next_command() {
             match command {
                 Command::Call { run, call } => drop(self.calls.insert(run, call)),
                 Command::Ask { ask, .. } => drop(self.asks.insert(ask)),
@@ -61,7 +61,7 @@ impl World {
                     drop(self.relays.insert(relay, order));
                 }
                 Command::Reply { client, reply } => self.answered(client, &reply, seed),
-                Command::Log { .. } | Command::SavePendingPowerOn(_) => {}
+                Command::Log { .. } | Command::SavePendingPowerOn(_) | Command::PowerOnFailed { .. } => {}
             }
         }
     }

@@ -3,8 +3,8 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a driver of tests")]
 
 use cib::fencing::Purpose;
-use std::{fmt::Write, fs, path::Path};
-use stonithd_core::{v2::Job, *};
+use stonithd_core::*;
+use std::{collections::VecDeque, fmt::Write, fs, path::Path};
 
 #[test]
 fn all() {
@@ -25,6 +25,8 @@ struct Player {
     fencer: Fencer,
     /// The nodes that the fencer last wrote down as off and still to be switched on.
     owes: Vec<String>,
+    /// The failures to switch a node on that the event `failed-on` has not shown yet.
+    failed_on: VecDeque<(String, String)>,
     now: Now,
 }
 
@@ -32,6 +34,7 @@ fn play(text: &str) -> String {
     let mut player = Player {
         fencer: Fencer::new("n1", Settings::default()),
         owes: Vec::new(),
+        failed_on: VecDeque::new(),
         now: Now::default(),
     };
     let mut out = String::new();
@@ -136,7 +139,7 @@ impl Player {
             "left-off" => Input::LeftOff(vec![rest(1)]),
             "may-switch-on" => Input::MaySwitchOn(rest(1)),
             "written" => return format!("> {:?}\n", self.fencer.left_off()),
-            "failed-on" => return format!("> {:?}\n", self.fencer.poll_failed_power_on()),
+            "failed-on" => return format!("> {:?}\n", self.failed_on.pop_front()),
             "correct" => {
                 let pairs = words[2..].iter().filter_map(|pair| pair.split_once('='));
                 let changes = pairs.map(|(name, value)| (name.to_owned(), value.to_owned()));
@@ -219,7 +222,7 @@ impl Player {
 
     fn commands(&mut self) -> String {
         let mut out = String::new();
-        while let Some(command) = self.fencer.poll_command() {
+        while let Some(command) = self.fencer.next_command() {
             let line = match command {
                 Command::Call { run, call } => format!(
                     "call {run}: {} {} {} port={}{} within {} ms",
@@ -255,6 +258,10 @@ impl Player {
                     ),
                     Err(reason) => format!("reply {client}: failed: {reason}"),
                 },
+                Command::PowerOnFailed { line, reason } => {
+                    self.failed_on.push_back((line, reason));
+                    continue;
+                }
                 Command::Log { severity, text } => format!("{severity:?}: {text}"),
             };
             writeln!(out, "> {line}").unwrap();

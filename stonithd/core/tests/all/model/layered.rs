@@ -168,7 +168,7 @@ impl World {
 
     fn tell(&mut self, at: usize, input: Input) {
         self.daemons[at].handle(self.now, input);
-        while let Some(command) = self.daemons[at].poll_command() {
+        while let Some(command) = self.daemons[at].next_command() {
             self.carry_out(at, command);
         }
     }
@@ -209,7 +209,7 @@ impl World {
                 }
                 None => (self.reply, self.switched) = (Some(reply), None),
             },
-            Command::Log { .. } | Command::SavePendingPowerOn(_) => {}
+            Command::Log { .. } | Command::SavePendingPowerOn(_) | Command::PowerOnFailed { .. } => {}
         }
     }
 
