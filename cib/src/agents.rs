@@ -111,7 +111,7 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     (ANY, "Filesystem", &[Mounts]),
     (ANY, "lvmlockd", &[UsesLockManager]),
     // Addresses, routes, proxies, web servers and observers.
-    ("systole", "vip hetzner-failover-ip ipvs ping health HealthCPU attribute ClusterMon Dummy compare rolling", &[KeepsNoData]),
+    ("systole", "vip hetzner-failover-ip ipvs ping health HealthCPU attribute ClusterMon Dummy compare", &[KeepsNoData]),
     ("heartbeat", "IPaddr IPaddr2 IPv6addr IPsrcaddr SendArp Route ethmonitor", &[KeepsNoData]),
     ("heartbeat", "ldirectord apache nginx pound varnish MailTo Dummy", &[KeepsNoData]),
     ("pacemaker", "ping HealthCPU attribute ClusterMon Dummy", &[KeepsNoData]),

@@ -24,7 +24,6 @@ pub const SHIPPED: &[(&str, &str)] = &[
     ("systole/postgresql", POSTGRESQL),
     ("systole/redis", REDIS),
     ("systole/remote", REMOTE),
-    ("systole/rolling", ROLLING),
     ("systole/vip", VIP),
     ("pacemaker/ClusterMon", CLUSTER_MON),
     ("pacemaker/Dummy", DUMMY),
@@ -65,5 +64,4 @@ const PING: &str = include_str!("../../agents/ocf/systole/ping");
 const POSTGRESQL: &str = include_str!("../../agents/ocf/systole/postgresql");
 const REDIS: &str = include_str!("../../agents/ocf/systole/redis");
 const REMOTE: &str = include_str!("../../agents/ocf/systole/remote");
-const ROLLING: &str = include_str!("../../agents/ocf/systole/rolling");
 const VIP: &str = include_str!("../../agents/ocf/systole/vip");

@@ -1,6 +1,6 @@
 //! Reads from the document which services and fence devices are out.
 
-use cib::{Element, dates, marks, options::OUT_OF_SERVICE_UNTIL};
+use cib::{Element, dates, options::OUT_OF_SERVICE_UNTIL};
 use scheduler::view::{Kind, Resource, ResourceIndex, Role, View};
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ impl Outages {
             if let Some(device) = parts.iter().find(|part| part.agent.starts_with("stonith:")) {
                 let is_paused = is_paused(document, &device.name, now_s);
                 outages.devices.insert(device.name.clone(), is_paused);
-            } else if !resource.removed && !marks::is_of(marks::ROLLING, &resource.id) {
+            } else if !resource.removed {
                 let is_down = is_down(&view, resource, &parts);
                 outages.resources.insert(resource.id.clone(), is_down);
             }

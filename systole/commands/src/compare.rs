@@ -3,7 +3,7 @@
 mod schedule;
 
 use crate::{
-    inspection::{findings, legacy, survey},
+    inspection::{findings, survey},
     report::{self, Report},
 };
 use clap::Parser;
@@ -50,14 +50,9 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
 impl Arguments {
     fn run(&self, report: &mut Report) -> Result<u8, Failure> {
         let mut source = Source::from_environment()?;
-        // Everybody can read a command line, but not an agent's environment.
-        let question = std::env::var("OCF_RESKEY_question")
-            .ok()
-            .filter(|q| !q.is_empty());
-        match (&self.answer, &question, self.every) {
-            (Some(name), Some(question), _) => legacy::answer(&mut source, name, question)?,
-            (Some(name), None, _) => schedule::look(&mut source, name, report)?,
-            (None, _, Some(every_ms)) => {
+        match (&self.answer, self.every) {
+            (Some(name), _) => schedule::look(&mut source, name, report)?,
+            (None, Some(every_ms)) => {
                 let (alert, recipient) = (self.alert.as_deref(), self.recipient.as_deref());
                 schedule::begin(&mut source, every_ms, alert, recipient)?;
                 report.set("every_ms", json!(every_ms));

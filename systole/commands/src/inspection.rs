@@ -6,7 +6,6 @@ mod durability;
 pub(crate) mod findings;
 mod gfs2;
 pub(crate) mod inventory;
-pub(crate) mod legacy;
 pub(crate) mod listening;
 mod locks;
 mod machine;

@@ -4,7 +4,6 @@
 //! its own part in a [`worker`], so the work outlasts the command and the reboot of any node.
 
 pub(crate) mod full_stop;
-mod legacy;
 pub(crate) mod permit;
 mod plan;
 mod recovery;
@@ -28,7 +27,7 @@ use client::{
     source::{Source, of_daemon},
     time, values,
 };
-use plan::{ID, Phase, Plan};
+use plan::{ID, Phase, Plan, SECTION};
 use proto::tasks::task;
 use recovery::Checkpoint;
 use scheduler::view::{Kind, Node, NodeKind, View};
@@ -69,16 +68,10 @@ pub(crate) struct Rolling {
     /// Give up. A command or reboot in progress goes on, and its node stays in standby.
     #[arg(long, conflicts_with_all = ["work", "resume"])]
     cancel: bool,
-    /// For the agent: do this node's part for this resource.
-    #[arg(long = "work", id = "errand", hide = true)]
-    errand: Option<String>,
 }
 
 impl Rolling {
     pub(crate) fn run(&self, report: &mut Report) -> Result<u8, Failure> {
-        if let Some(id) = &self.errand {
-            return legacy::work(id).map(|()| exit::OK);
-        }
         let mut source = Source::from_environment()?;
         source.live()?;
         let document = source.document()?;
@@ -135,11 +128,11 @@ impl Rolling {
         }
         let all = view.nodes.iter().filter(|n| n.kind == NodeKind::Member);
         let all: Vec<String> = all.map(|node| node.name.clone()).collect();
-        let takes_tasks = tasks::are_supported(source, &all)?;
+        tasks::check_ready(source, &all)?;
         if !self.yes {
             report.confirm("Begin?")?;
         }
-        launch(source, plan, takes_tasks)?;
+        launch(source, plan)?;
         report.line(&format!(
             "It goes on without this command. To follow it from any node: {FOLLOW}"
         ));
@@ -241,19 +234,13 @@ pub(crate) fn work() -> Result<u8, Failure> {
 }
 
 /// Stores the plan, which keeps out any other. It is halted until every node has shown that it can do its part.
-fn launch(source: &mut Source, mut plan: Plan, takes_tasks: bool) -> Result<(), Failure> {
-    match takes_tasks {
-        true => plan.token = format!("{}-{}", time::now_s(), std::process::id()),
-        false => plan.is_resource = true,
-    }
+fn launch(source: &mut Source, mut plan: Plan) -> Result<(), Failure> {
+    plan.token = format!("{}-{}", time::now_s(), std::process::id());
     let waiting = plan.in_phase(Phase::Checking, time::now_s());
     let waiting = waiting
         .halted("it was interrupted before it began")
         .element();
-    match takes_tasks {
-        true => config::change(source, |c| c.child_or_insert(plan.section()).push(waiting))?,
-        false => legacy::send(source, waiting, &plan.nodes)?,
-    }
+    config::change(source, |c| c.child_or_insert(SECTION).push(waiting))?;
     let outcomes = tasks::request(source, task::Kind::Begin(plan.order()), &plan.nodes);
     if let Err(failure) = outcomes.and_then(|outcomes| outcomes.check("nothing was begun")) {
         return withdraw(source, &plan).and(Err(failure));
@@ -267,13 +254,9 @@ fn resume(source: &mut Source, plan: Plan) -> Result<(), Failure> {
     let turn = members.iter().find(|m| Some(&*m.node) == plan.turn());
     let life = turn.filter(|m| m.is_here()).map(|m| m.life);
     let resumed = plan.resumed(life, time::now_s());
-    let needs_permit = is_halted && resumed.phase == Phase::Checking && !plan.is_resource;
+    let needs_permit = is_halted && resumed.phase == Phase::Checking;
     let nodes = Vec::from_iter(plan.turn().filter(|_| needs_permit).map(str::to_owned));
     tasks::request(source, task::Kind::Resume(plan.order()), &nodes)?.check("it stays halted")?;
-    if plan.is_resource {
-        // The probes start workers in place of any that were killed. An older daemon refuses this where a newer one refuses the task.
-        config::forget(source, ID)?;
-    }
     match is_halted {
         true => resumed.save(source),
         false => Ok(()),
@@ -286,7 +269,7 @@ fn withdraw(source: &mut Source, plan: &Plan) -> Result<(), Failure> {
     let mut nodes = plan.nodes.clone();
     nodes.retain(|node| members.iter().any(|m| *m.node == **node && m.is_here()));
     tasks::request(source, task::Kind::Cancel(plan.order()), &nodes)?;
-    plan.remove(source)
+    Plan::remove(source)
 }
 
 fn cancel(source: &mut Source, plan: &Plan, report: &Report) -> Result<u8, Failure> {

@@ -17,8 +17,6 @@ pub(crate) struct Outcomes {
     pub(crate) done: BTreeMap<String, String>,
     /// The reasons.
     pub(crate) failed: BTreeMap<String, String>,
-    /// The nodes that take no tasks, because their daemon or this node's is older.
-    pub(crate) older: Vec<String>,
 }
 
 /// Has a task performed on these nodes.
@@ -32,10 +30,6 @@ pub(crate) fn request(
 ) -> Result<Outcomes, Failure> {
     let mut all = Outcomes::default();
     let reply = match source.live()?.dispatch(Task { kind: Some(kind) }, nodes) {
-        Err(DaemonError::Status(status)) if status.code() == Code::Unimplemented => {
-            all.older = nodes.to_vec();
-            return Ok(all);
-        }
         Err(DaemonError::Status(status)) if status.code() == Code::FailedPrecondition => {
             return Err(Failure::new(exit::QUORUM, status.message()));
         }
@@ -45,20 +39,18 @@ pub(crate) fn request(
         match outcome.kind {
             Some(outcome::Kind::Done(answer)) => drop(all.done.insert(node, answer)),
             Some(outcome::Kind::Failed(reason)) => drop(all.failed.insert(node, reason)),
-            Some(outcome::Kind::Unsupported(_)) | None => all.older.push(node),
+            Some(outcome::Kind::Unsupported(_)) | None => drop(all.failed.insert(node, "its version of Systole does not know this task".to_owned())),
         }
     }
     Ok(all)
 }
 
-/// Whether all these nodes take tasks. It changes nothing.
+/// Checks that all these nodes take tasks. It changes nothing.
 ///
 /// # Errors
 /// This user may not request work on nodes, or one of them does not answer.
-pub(crate) fn are_supported(source: &mut Source, nodes: &[String]) -> Result<bool, Failure> {
-    let outcomes = request(source, Kind::Ready(Nothing {}), nodes)?;
-    outcomes.check("nothing was begun")?;
-    Ok(outcomes.older.is_empty())
+pub(crate) fn check_ready(source: &mut Source, nodes: &[String]) -> Result<(), Failure> {
+    request(source, Kind::Ready(Nothing {}), nodes)?.check("nothing was begun")
 }
 
 impl Outcomes {

@@ -52,7 +52,7 @@ use crate::{
     waiting,
 };
 use background::Background;
-use cib::{Element, marks};
+use cib::Element;
 use clap::Parser;
 use client::{
     CommonArguments, Failure, Tool, exit,
@@ -1083,7 +1083,6 @@ fn resources(
 ) -> Vec<ResourceState> {
     let (all, lookup) = (in_service::configured(view), Lookup::of(view));
     all.filter_map(|place| resource(&lookup, place, copies, waits, unprobed, now_s))
-        .filter(|resource| !marks::is_of(marks::ROLLING, &resource.id))
         .collect()
 }
 

@@ -7,8 +7,6 @@ use serde_json::Value;
 use std::{fs, time::Duration};
 use tests::{CommandLab, Wait, cluster::NODES, cluster::eventually, executable, hosts::Hosts};
 
-const AGENT: &str = include_str!("../../../agents/ocf/systole/rolling");
-
 /// A service that says the name of its node on the port in its own name, and notes its starts and stops.
 const ECHO: &str = r#"#!/bin/sh
 name=$OCF_RESOURCE_INSTANCE pid=/run/$OCF_RESOURCE_INSTANCE.pid
@@ -153,7 +151,6 @@ fn a_command_halts_is_resumed_and_then_all_stops() {
 #[ignore = "soak: reboots three hosts, then two"]
 fn hosts_reboot_one_after_the_other() {
     let files = [
-        ("lib/ocf/resource.d/systole/rolling", AGENT, 0o755),
         ("lib/ocf/resource.d/test/Echo", ECHO, 0o755),
     ];
     let Some(hosts) = executable("rolling").and_then(|p| Hosts::boot("rolling", &p, &files)) else {

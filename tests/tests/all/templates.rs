@@ -69,7 +69,6 @@ impl Example<'_> {
         for trace in [
             format!("\"{}", self.service),
             format!("-{}", self.service),
-            "systole-question".to_owned(),
         ] {
             assert!(!status.contains(&trace), "{trace} is in:\n{status}");
         }

@@ -1,7 +1,7 @@
 //! `systole config rollback`: goes back to one of the versions that this node keeps beside `cib.xml`.
 
 use super::change::{self, Change, Consent, Origin, Reach};
-use crate::{inspection::survey, report::Report};
+use crate::report::Report;
 use cib::{
     Element, Version, lasting, marks,
     options::{OptionPersistence, cluster::HOLD_FEATURE_LEVEL},
@@ -267,11 +267,17 @@ fn stored(dir: &Path, present: &Element) -> Result<(Vec<Element>, Vec<Finding>),
         .filter(|old| number(old) < number(present) && old.child("configuration").is_some())
         .collect();
     for old in &mut all {
-        survey::remove_questions(old.child_or_insert("configuration"));
+        remove_questions(old.child_or_insert("configuration"));
     }
     all.sort_by_key(|old| Reverse(number(old)));
     all.dedup_by_key(|old| number(old));
     Ok((all, damage))
+}
+
+/// Old stored data can have resources by which `systole compare` asked the nodes. Nobody has configured those.
+fn remove_questions(configuration: &mut Element) {
+    let resources = configuration.child_or_insert("resources");
+    resources.retain_children(|r| !r.id().is_some_and(|id| id.starts_with("systole-question-")));
 }
 
 fn heading(document: &Element) -> String {

@@ -85,17 +85,6 @@ pub(crate) fn of(inventories: &BTreeMap<String, Inventory>) -> Vec<Finding> {
     found
 }
 
-pub(super) fn without_agent(node: &str) -> Finding {
-    let what =
-        format!("{node} lacks Systole's own agents (ocf:systole:compare), so it was not checked.");
-    let next =
-        "install the package there, or name their directory as agents_dirs in its systole.toml";
-    Finding {
-        nodes: vec![node.to_owned()],
-        ..Finding::failure(what, next)
-    }
-}
-
 pub(super) fn failed(node: &str, reason: &str) -> Finding {
     let what = format!("{node} was not checked: {reason}.");
     Finding {

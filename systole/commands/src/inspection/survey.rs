@@ -3,7 +3,7 @@
 use super::{
     findings::{self, Finding},
     inventory::{self, Inventory},
-    legacy, listening, locks,
+    listening, locks,
 };
 use crate::{
     configuration as config,
@@ -21,8 +21,6 @@ use proto::tasks::task::Kind;
 use protocol::request::{PRIVATE, Request, Response};
 use scheduler::view::View;
 use std::collections::BTreeMap;
-
-pub(crate) use legacy::remove_questions;
 
 pub(crate) const AGENT: &str = "ocf:systole:compare";
 
@@ -72,7 +70,7 @@ fn of_all_nodes(source: &mut Source, new: Option<&Element>) -> Result<Survey, Fa
         &online,
     )?;
     drop(progress);
-    let (mut answers, lacking) = legacy::ask(source, new, &outcomes.older)?;
+    let mut answers = BTreeMap::new();
     for (node, text) in outcomes.done {
         match serde_json::from_str(&text) {
             Ok(inventory) => drop(answers.insert(node, inventory)),
@@ -91,7 +89,6 @@ fn of_all_nodes(source: &mut Source, new: Option<&Element>) -> Result<Survey, Fa
     }
     findings.extend(silent.map(|n| match outcomes.failed.get(&n.name) {
         Some(reason) => findings::failed(&n.name, reason),
-        None if lacking.contains(&n.name) => findings::without_agent(&n.name),
         None => findings::unchecked(&n.name, n.online),
     }));
     Ok(Survey {
@@ -116,8 +113,8 @@ fn judge_data(
     adoption
 }
 
-/// Finds the nodes whose data a new database would replace, but which have not said what they have. A node with an earlier release
-/// answers without that if it cannot read the server's configuration.
+/// Finds the nodes whose data a new database would replace, but which have not said what they have. A node whose version does not
+/// know the database answers without that.
 fn unseen_data(
     mut document: Element,
     view: &View,
@@ -149,7 +146,7 @@ pub(crate) fn answer(source: &mut Source, additions: &str) -> Result<String, Fai
     to_json(&inventory(source, additions)?)
 }
 
-pub(super) fn inventory(source: &mut Source, additions: &str) -> Result<Inventory, Failure> {
+fn inventory(source: &mut Source, additions: &str) -> Result<Inventory, Failure> {
     let (mut document, node) = (source.document()?, source.own_node());
     if additions.is_empty() {
         let mut inventory = Inventory::of_configured(&document, &node);

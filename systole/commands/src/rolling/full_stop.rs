@@ -3,7 +3,7 @@
 //! The resources stop while all nodes are still there, so that a failed stop can be fenced. The standby that does it ends when a
 //! node leaves, so the next start needs no clean-up.
 
-use super::{legacy, plan::Plan};
+use super::plan::Plan;
 use crate::{
     configuration as config,
     forecast::{self, Forecast, Goal},
@@ -45,23 +45,16 @@ pub(crate) fn others(source: &mut Source, limit: Duration) -> Result<(), Failure
         .iter()
         .filter(|n| **n != own && !cib::remote::is_guest(&document, n));
     let others: Vec<String> = others.cloned().collect();
-    let takes_tasks = tasks::are_supported(source, &nodes)?;
+    tasks::check_ready(source, &nodes)?;
     if !ask::consent(&format!(
         "Stop EVERY service, and the cluster on {}?",
         nodes.join(", ")
     ))? {
         return Err(Failure::new(exit::ERROR, "nothing was changed"));
     }
-    if takes_tasks {
         stop_resources(source, &nodes, limit)?;
         let outcomes = tasks::request(source, Kind::Stop(Nothing {}), &others)?;
         outcomes.check("the resources have stopped, but not every node has")?;
-    } else {
-        legacy::prepare_stop(source, &nodes)?;
-        let stopped = stop_resources(source, &nodes, limit);
-        legacy::finish_stop(source, &others, stopped.is_ok())?;
-        stopped?;
-    }
     wait_until_gone(source, &others, limit)?;
     for witness in members
         .iter()

@@ -62,10 +62,6 @@ impl Permit {
         plan: &Plan,
         operation: Operation,
     ) -> Result<(), Failure> {
-        // Whoever can write the parameters of a resource can run commands as root anyway.
-        if plan.is_resource {
-            return Ok(());
-        }
         let mut permit = Self::read(source, &plan.order())?.ok_or_else(not_ordered)?;
         let is_ordered = operation == Operation::Run || permit.reboot;
         if !is_ordered || permit.spent.contains(&operation) {

@@ -2,7 +2,7 @@
 //!
 //! The plan only coordinates the nodes. What a node may run is in its [permit](super::permit).
 
-use super::{legacy, steering};
+use super::steering;
 use crate::configuration as config;
 use cib::Element;
 use client::{Failure, source::Source, time};
@@ -12,6 +12,8 @@ use protocol::request::PRIVATE;
 use std::time::Duration;
 
 pub(super) const ID: &str = cib::marks::ROLLING;
+/// The section of the configuration that holds a plan.
+pub(super) const SECTION: &str = "crm_config";
 
 const DONE: &str = "systole-nodes-done";
 const PHASE: &str = "systole-phase";
@@ -56,10 +58,8 @@ impl Phase {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Plan {
-    /// Tells this plan from all others. A resource has none.
+    /// Tells this plan from all others.
     pub(super) token: String,
-    /// It is stored as a resource, for the sake of [older nodes](legacy).
-    pub(super) is_resource: bool,
     pub(super) nodes: Vec<String>,
     pub(super) command: Option<String>,
     pub(super) reboots: bool,
@@ -80,52 +80,42 @@ impl Plan {
     /// What cannot be read makes a plan that is long overdue.
     pub(super) fn of(document: &Element) -> Option<Self> {
         let stored = StoredPlan::find(document)?;
-        let parameter = |name: &str| stored.setting(name);
-        let meta = |name: &str| stored.progress(name);
+        let field = |name: &str| stored.field(name);
         let text = |text: &str| (!text.is_empty()).then(|| text.to_owned());
-        let phase = PHASES.iter().find(|(_, name, _)| *name == meta(PHASE));
+        let phase = PHASES.iter().find(|(_, name, _)| *name == field(PHASE));
         Some(Self {
-            token: parameter(TOKEN).to_owned(),
-            is_resource: stored.is_resource(),
-            nodes: parameter("nodes")
+            token: field(TOKEN).to_owned(),
+            nodes: field("nodes")
                 .split_whitespace()
                 .map(str::to_owned)
                 .collect(),
-            command: text(parameter("command")),
-            reboots: parameter("reboot") == "true",
-            is_forced: parameter("force") == "true",
-            limit_s: parameter(LIMIT).parse().unwrap_or(0),
-            done: meta(DONE).parse().unwrap_or(0),
+            command: text(field("command")),
+            reboots: field("reboot") == "true",
+            is_forced: field("force") == "true",
+            limit_s: field(LIMIT).parse().unwrap_or(0),
+            done: field(DONE).parse().unwrap_or(0),
             phase: phase.map(|known| known.0).unwrap_or_default(),
-            since_s: phase.and_then(|_| meta(SINCE).parse().ok()).unwrap_or(0),
-            life: meta(LIFE).parse().unwrap_or(0),
-            halt: text(meta(HALT)),
+            since_s: phase.and_then(|_| field(SINCE).parse().ok()).unwrap_or(0),
+            life: field(LIFE).parse().unwrap_or(0),
+            halt: text(field(HALT)),
         })
     }
 
     pub(super) fn element(&self) -> Element {
-        let parameters = [
+        let fields = [
+            (TOKEN, &*self.token),
             ("nodes", &*self.nodes.join(" ")),
             ("command", self.command.as_deref().unwrap_or_default()),
             ("reboot", &self.reboots.to_string()),
             ("force", &self.is_forced.to_string()),
             (LIMIT, &self.limit_s.to_string()),
-        ];
-        let meta = [
             (DONE, &*self.done.to_string()),
             (PHASE, self.phase.words().0),
             (SINCE, &self.since_s.to_string()),
             (LIFE, &self.life.to_string()),
             (HALT, self.halt.as_deref().unwrap_or_default()),
         ];
-        if self.is_resource {
-            return legacy::resource(ID, &parameters, &meta);
-        }
-        let fields = [(TOKEN, &*self.token)]
-            .into_iter()
-            .chain(parameters)
-            .chain(meta);
-        let pairs = fields.map(|(field, value)| {
+        let pairs = fields.into_iter().map(|(field, value)| {
             let name = property(field);
             config::element("nvpair", &name)
                 .with_attr("name", &name)
@@ -135,15 +125,6 @@ impl Plan {
             config::element("cluster_property_set", ID),
             Element::with_child,
         )
-    }
-
-    /// The section of the configuration that holds it.
-    pub(super) fn section(&self) -> &'static str {
-        if self.is_resource {
-            "resources"
-        } else {
-            "crm_config"
-        }
     }
 
     /// What each node is asked to do.
@@ -164,7 +145,7 @@ impl Plan {
     pub(super) fn save(&self, source: &mut Source) -> Result<(), Failure> {
         let (new, token) = (self.element(), property(TOKEN));
         config::change(source, |configuration| {
-            let mut all = configuration.child_or_insert(self.section()).children_mut();
+            let mut all = configuration.child_or_insert(SECTION).children_mut();
             if let Some(stored) =
                 all.find(|e| e.id() == Some(ID) && e.find_id(&token) == new.find_id(&token))
             {
@@ -173,12 +154,9 @@ impl Plan {
         })
     }
 
-    /// Removes it from the configuration, with all its steering.
-    pub(super) fn remove(&self, source: &mut Source) -> Result<(), Failure> {
-        match self.is_resource {
-            true => legacy::withdraw(source, ID),
-            false => config::change(source, |configuration| steering::remove(configuration, ID)),
-        }
+    /// Removes the plan from the configuration, with all its steering.
+    pub(super) fn remove(source: &mut Source) -> Result<(), Failure> {
+        config::change(source, |configuration| steering::remove(configuration, ID))
     }
 
     pub(super) fn turn(&self) -> Option<&str> {
@@ -266,6 +244,7 @@ mod tests {
     #[test]
     fn a_plan_is_read_as_it_was_written() {
         let plan = Plan {
+            token: "7-1".to_owned(),
             nodes: vec!["beta".to_owned(), "alpha".to_owned()],
             command: Some("echo 'a\n<b>'".to_owned()),
             reboots: true,
@@ -275,25 +254,32 @@ mod tests {
             ..Plan::default()
         };
         let plan = plan.in_phase(Phase::Rebooting, 1_000).halted("late");
-        for (is_resource, token) in [(true, ""), (false, "7-1")] {
-            let plan = Plan {
-                is_resource,
-                token: token.to_owned(),
-                ..plan.clone()
-            };
-            let mut document = cib::edit::empty_document();
-            let configuration = document.child_or_insert("configuration");
-            configuration
-                .child_or_insert(plan.section())
-                .push(plan.element());
-            let read = Plan::of(&Element::parse(&document.to_xml()).unwrap());
-            assert_eq!(read, Some(plan));
-        }
+        let mut document = cib::edit::empty_document();
+        let configuration = document.child_or_insert("configuration");
+        configuration.child_or_insert(SECTION).push(plan.element());
+        let read = Plan::of(&Element::parse(&document.to_xml()).unwrap());
+        assert_eq!(read.as_ref(), Some(&plan));
 
         let resumed = [Some(4), Some(5), None].map(|life| plan.resumed(life, 2_000).phase);
         assert_eq!(
             resumed,
             [Phase::Checking, Phase::Rebooting, Phase::Rebooting]
         );
+    }
+
+    #[test]
+    fn a_plan_that_was_stored_as_a_resource_is_overdue_and_can_be_removed() {
+        let mut document = Element::parse(
+            r#"<cib><configuration><crm_config/><resources>
+            <primitive id="systole-rolling" class="ocf" provider="systole" type="rolling"><instance_attributes id="i">
+            <nvpair id="n" name="nodes" value="beta"/><nvpair id="c" name="command" value="true"/>
+            </instance_attributes></primitive></resources></configuration></cib>"#,
+        )
+        .unwrap();
+        let plan = Plan::of(&document).unwrap();
+        assert!(plan.lateness(1_000).is_some());
+        assert_eq!((plan.turn(), &plan.command), (None, &None));
+        steering::remove(document.child_or_insert("configuration"), ID);
+        assert_eq!(Plan::of(&document), None);
     }
 }

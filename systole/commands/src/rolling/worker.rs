@@ -289,7 +289,7 @@ fn take(
                 return next(Phase::Settling).save(source);
             }
             tell(source, ID, &own, Some(&plan.last_word()))?;
-            plan.remove(source)
+            Plan::remove(source)
         }
         Step::Pass => {
             // Where resources run only on the nodes that are named for them, a preference would name one.

@@ -9,7 +9,7 @@ use crate::{
     },
     view::in_service,
 };
-use cib::{Element, marks};
+use cib::Element;
 use protocol::what_if;
 use scheduler::{
     Memory,
@@ -180,8 +180,7 @@ fn running_in(cib: &Element, now_s: i64, memory: &mut Memory) -> BTreeMap<String
 /// Configured resources that are not running, for whatever reason.
 fn idle(view: &View, running: &BTreeMap<String, Role>) -> Vec<String> {
     let all = in_service::configured(view).filter_map(|at| view.resources.get(at));
-    let services = all.filter(|r| !marks::is_of(marks::ROLLING, &r.id));
-    let services = services.filter(|r| !in_service::connects_online_guest(view, r));
+    let services = all.filter(|r| !in_service::connects_online_guest(view, r));
     let idle = services.filter(|r| !running.contains_key(&r.name));
     idle.map(|r| r.name.clone()).collect()
 }

@@ -966,14 +966,15 @@ fn a_halted_rolling_maintenance_is_told_from_one_that_goes_on() {
 }
 
 #[test]
-fn a_rolling_maintenance_is_no_service_and_ends_its_own_standby() {
-    let plan = r#"<primitive id="systole-rolling" class="ocf" provider="systole" type="rolling"><meta_attributes id="m">
-        <nvpair id="n" name="target-role" value="Stopped"/><nvpair id="h" name="systole-halted" value="late"/></meta_attributes></primitive>"#;
-    let mut cib = Element::parse(&three(plan, "", &[])).unwrap();
+fn a_rolling_maintenance_ends_its_own_standby() {
+    let plan = r#"<cluster_property_set id="systole-rolling">
+        <nvpair id="h" name="systole-rolling-halted" value="late"/></cluster_property_set>"#;
+    let mut cib = Element::parse(&three("", "", &[])).unwrap();
+    let configuration = cib.child_or_insert("configuration");
+    configuration.child_or_insert("crm_config").push(Element::parse(plan).unwrap());
     let standby = crate::what_if::Edit::Standby("gamma".to_owned(), true);
     standby.apply(&mut cib, 0).unwrap();
     let text = shown(&cib.to_xml());
-    assert!(text.contains("Resources  1 of 1 running"), "{text}");
     assert!(
         text.contains("--resume") && !text.contains("crm_standby"),
         "{text}"

@@ -65,50 +65,6 @@ fn a_limited_user_can_look_but_gets_no_command_run() {
 
 #[test]
 #[ignore = "needs a lab"]
-fn a_plan_that_is_a_resource_is_finished_or_cancelled() {
-    let Some(pair) = Pair::with_users("a plan of 794a4bc2") else {
-        return;
-    };
-    let set = |kind: &str, id: &str, pairs: &[(&str, &str)]| {
-        let pairs = pairs.iter().map(|(name, value)| {
-            format!(r#"<nvpair id="systole-rolling-{id}-{name}" name="{name}" value="{value}"/>"#)
-        });
-        format!(
-            r#"<{kind} id="systole-rolling-{id}">{}</{kind}>"#,
-            String::from_iter(pairs)
-        )
-    };
-    let progress = [
-        ("target-role", "Stopped"),
-        ("systole-phase", "running"),
-        ("systole-halted", "it failed"),
-    ];
-    let work = [
-        ("nodes", "beta"),
-        ("command", "echo work >>/run/lab/calls"),
-        ("reboot", "false"),
-        ("force", "false"),
-        ("limit_s", "1800"),
-    ];
-    let plan = format!(
-        r#"<resources><primitive id="systole-rolling" class="ocf" provider="systole" type="rolling">{}{}<operations/></primitive></resources>"#,
-        set("meta_attributes", "meta", &progress),
-        set("instance_attributes", "params", &work)
-    );
-    pair.limit_user("//meta_attributes");
-    for (verb, says) in [("resume", "Done with beta"), ("cancel", "Cancelled")] {
-        pair.add(&plan);
-        let before = pair.state();
-        pair.user(&format!("node rolling --{verb}"), 4, "");
-        assert_eq!(pair.state(), before);
-        pair.root(&format!("node rolling --{verb}"), 0, says);
-        assert!(!pair.state().0.contains("systole-rolling"));
-        assert_eq!(runs(&pair), 1);
-    }
-}
-
-#[test]
-#[ignore = "needs a lab"]
 fn a_command_outlasts_the_daemon_that_has_started_it() {
     if let Some(pair) = Pair::up("a command that restarts the daemons", SELDOM) {
         pair.root(
