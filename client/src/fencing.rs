@@ -81,7 +81,9 @@ impl Fencing {
 
     fn call(&self, call: &ToFencer, limit: Duration) -> Result<Answer, DaemonError> {
         let calling = calls::call(self.channel.clone(), call);
-        let answer = self.runtime.block_on(async { timeout(limit, calling).await });
+        let answer = self
+            .runtime
+            .block_on(async { timeout(limit, calling).await });
         let late = |_| Err(Status::deadline_exceeded("stonithd did not answer in time"));
         let answer = answer.unwrap_or_else(late).map_err(DaemonError::Status)?;
         answer.ok_or_else(|| DaemonError::Status(calls::unknown()))

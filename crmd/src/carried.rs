@@ -14,7 +14,7 @@ fn beside(log: &Path) -> PathBuf {
 pub(crate) fn read(log: &Path) -> Option<String> {
     let file = beside(log);
     let text = fs::read_to_string(&file).and_then(|text| match checked::twin(&file) {
-        // An older release may have written the file since, so neither of the two is believed.
+        // In old stored data the file can be newer than its twin, so neither of the two is believed.
         Some(twin) if twin != text.as_bytes() => Err(io::Error::other("it differs from its twin")),
         _ => Ok(text),
     });

@@ -124,7 +124,7 @@ impl RaftNet {
         Ok(client_on(&connection))
     }
 
-    /// Returns whether the calls are meant for a peer with this id in its certificate. Those of the first releases have none, and
+    /// Returns whether the calls are meant for a peer with this id in its certificate. Old stored certificates have none, and
     /// no later machine has replaced their holder.
     fn is_meant(&self, certified: Option<RaftId>) -> bool {
         self.id.zip(certified).is_none_or(|(id, found)| id == found)

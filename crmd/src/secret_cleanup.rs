@@ -1,5 +1,5 @@
-//! Deletes the files with secrets that the cluster has sent to this remote node, and that it may not have: an earlier release
-//! has sent them, or their resource has been banned since.
+//! Deletes the files with secrets that the cluster has sent to this remote node, and that it may not have: their resource has
+//! been banned since, or they are old stored data.
 //!
 //! Must never delete a file that a resource here still needs, if only for its stop, nor one that a person has put there. So it
 //! deletes nothing while no member answers.

@@ -123,7 +123,7 @@ getent passwd hacluster >/dev/null || add_hacluster -u 189 2>/dev/null || add_ha
 getent passwd systole-web >/dev/null || useradd -r -U -d / -s /sbin/nologin -c "Systole web page" systole-web
 
 %post
-# Earlier releases made a link, through which pcs would write into our state directory.
+# An old installation can have a link, through which pcs would write into our state directory.
 [ -e /etc/corosync/corosync.conf ] || rm -f /etc/corosync/corosync.conf
 systemd-tmpfiles --create systole.conf || :
 # The unit does nothing until this machine is in a cluster. An upgrade leaves it enabled or disabled.

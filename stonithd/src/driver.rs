@@ -15,9 +15,8 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 use stonithd_core::{
-    Call, CallResult, ClientId, Fencer, HistoryState, Input, PowerSource, Registration, Reply,
-    Severity, Verb,
-    Command, Job,
+    Call, CallResult, ClientId, Command, Fencer, HistoryState, Input, Job, PowerSource,
+    Registration, Reply, Severity, Verb,
 };
 use tokio::{
     sync::{mpsc, oneshot},

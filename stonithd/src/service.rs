@@ -31,7 +31,7 @@ use protocol::{
 };
 use std::{collections::BTreeMap, net::IpAddr, path::Path, sync::Arc, time::Duration};
 use stonithd_core::{
-    Call, CallResult, Input, Registration, Reply, Request as CoreFenceRequest, Job,
+    Call, CallResult, Input, Job, Registration, Reply, Request as CoreFenceRequest,
 };
 use stonithd_plugins::{Route, fault::Fault, routing};
 use tokio::sync::oneshot;

@@ -4,7 +4,7 @@
 
 use protocol::record::{Record, RecordKind};
 use recorder::{
-    EVENTS, Event, Occurrence, What,
+    EVENTS, Occurrence, What,
     event::{Operation, Role},
     store::{self, Store},
 };
@@ -27,7 +27,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         let at_ms = i64::try_from((first_s + second) * 1_000 + noise % 1_000)?;
         let (node, what) = step(second, at_ms / 1_000, i64::try_from(noise % 500)?);
         let by = node.to_owned();
-        let event = Occurrence::from(Event { at_ms, by, what });
+        let event = Occurrence::from_words(at_ms, by, what);
         lines.clear();
         store::write(
             &mut lines,

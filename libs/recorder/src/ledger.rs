@@ -3,10 +3,14 @@
 //! The cluster does not see the moment at which a resource fails. It knows the last good sign and the first certain bad one, so
 //! an outage begins within an interval. It ends when an agent reports the resource started or promoted.
 
+use crate::{
+    causes::is_stop_request,
+    event::{Occurrence, Operation, Role, What},
+    says_deleted,
+};
 use protocol::fencing::Grade;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
-use crate::{says_deleted, causes::is_stop_request, event::{Occurrence, Operation, Role, What}};
 
 /// Events of this many milliseconds before a period tell what was running when it began.
 pub const LOOK_BACK_MS: i64 = 2 * 3_600_000;

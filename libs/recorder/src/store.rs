@@ -5,10 +5,10 @@
 
 use crate::{
     checksum,
-    stored::StoredEvent,
     event::{Details, Occurrence, Operation, What},
     line::{self, Kind, Line},
     segment::{self, DAMAGED, NEW, OPEN, Open, Segment},
+    stored::StoredEvent,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -16,7 +16,12 @@ impl From<StoredEvent> for Occurrence {
     fn from(stored: StoredEvent) -> Self {
         let (at_ms, by, what) = (stored.at_ms, stored.by, stored.what);
         match stored.details {
-            Some(details) => Self { at_ms, by, what, details },
+            Some(details) => Self {
+                at_ms,
+                by,
+                what,
+                details,
+            },
             None => Self::from_words(at_ms, by, what),
         }
     }
@@ -34,59 +39,63 @@ impl Occurrence {
             What::Request(record) => details.deed = Deed::of(record),
             _ => {}
         }
-        Self { at_ms, by, what, details }
+        Self {
+            at_ms,
+            by,
+            what,
+            details,
+        }
     }
 }
 
-    /// Reads a line of a transition summary: "Fence (reboot) beta 'REASON'" or "Move db ( Promoted alpha -> Unpromoted beta ) due to REASON".
-    fn change_in(line: &str) -> Option<PlannedChange> {
-        const NO_NODES: [&str; 6] = [
-            "->",
-            "Unknown",
-            "Stopped",
-            "Started",
-            "Unpromoted",
-            "Promoted",
-        ];
-        let mut words = line.split(' ');
-        let action = match words.next()? {
-            "Start" => ChangeAction::Start,
-            "Stop" => ChangeAction::Stop,
-            "Move" => ChangeAction::Move,
-            "Migrate" => ChangeAction::Migrate,
-            "Recover" => ChangeAction::Recover,
-            "Restart" => ChangeAction::Restart,
-            "Reload" => ChangeAction::Reload,
-            "Promote" => ChangeAction::Promote,
-            "Demote" => ChangeAction::Demote,
-            "Re-promote" => ChangeAction::Repromote,
-            "Fence" => ChangeAction::Fence,
-            _ => return None,
-        };
-        let (subject, place) = match action {
-            ChangeAction::Fence => (words.nth(1)?, ""),
-            _ => (
-                words.next()?,
-                line.split(['(', ')']).nth(1).unwrap_or_default(),
-            ),
-        };
-        let nodes = || {
-            place
-                .split_whitespace()
-                .filter(|word| !NO_NODES.contains(word))
-        };
-        let was_stopped =
-            action == ChangeAction::Start || place.trim_start().starts_with("Stopped ");
-        Some(PlannedChange {
-            action,
-            subject: subject.to_owned(),
-            from: nodes().next().filter(|_| !was_stopped).map(str::to_owned),
-            to: nodes()
-                .next_back()
-                .filter(|_| action != ChangeAction::Stop)
-                .map(str::to_owned),
-        })
-    }
+/// Reads a line of a transition summary: "Fence (reboot) beta 'REASON'" or "Move db ( Promoted alpha -> Unpromoted beta ) due to REASON".
+fn change_in(line: &str) -> Option<PlannedChange> {
+    const NO_NODES: [&str; 6] = [
+        "->",
+        "Unknown",
+        "Stopped",
+        "Started",
+        "Unpromoted",
+        "Promoted",
+    ];
+    let mut words = line.split(' ');
+    let action = match words.next()? {
+        "Start" => ChangeAction::Start,
+        "Stop" => ChangeAction::Stop,
+        "Move" => ChangeAction::Move,
+        "Migrate" => ChangeAction::Migrate,
+        "Recover" => ChangeAction::Recover,
+        "Restart" => ChangeAction::Restart,
+        "Reload" => ChangeAction::Reload,
+        "Promote" => ChangeAction::Promote,
+        "Demote" => ChangeAction::Demote,
+        "Re-promote" => ChangeAction::Repromote,
+        "Fence" => ChangeAction::Fence,
+        _ => return None,
+    };
+    let (subject, place) = match action {
+        ChangeAction::Fence => (words.nth(1)?, ""),
+        _ => (
+            words.next()?,
+            line.split(['(', ')']).nth(1).unwrap_or_default(),
+        ),
+    };
+    let nodes = || {
+        place
+            .split_whitespace()
+            .filter(|word| !NO_NODES.contains(word))
+    };
+    let was_stopped = action == ChangeAction::Start || place.trim_start().starts_with("Stopped ");
+    Some(PlannedChange {
+        action,
+        subject: subject.to_owned(),
+        from: nodes().next().filter(|_| !was_stopped).map(str::to_owned),
+        to: nodes()
+            .next_back()
+            .filter(|_| action != ChangeAction::Stop)
+            .map(str::to_owned),
+    })
+}
 
 #[cfg(test)]
 mod tests {

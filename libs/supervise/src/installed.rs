@@ -52,7 +52,7 @@ pub(crate) async fn check(state_dir: &Path) -> Result<(), String> {
     }
 }
 
-/// Reads the first two numbers of a text such as `systole 0.5.0 (4e8fc1dc)`.
+/// Reads the first two numbers of a text such as `systole 0.7.0 (ef5af59f)`.
 fn version_in(text: &str) -> Option<(u32, u32)> {
     let mut numbers = text.strip_prefix("systole ")?.split('.').map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn versions_compare_by_their_numbers() {
-        assert_eq!(version_in("systole 0.5.0 (4e8fc1dc)\n"), Some((0, 5)));
+        assert_eq!(version_in("systole 0.7.0 (ef5af59f)\n"), Some((0, 7)));
         assert!(version_in("systole 0.10.1\n") > Some((0, 6)));
         assert_eq!(version_in("usage: systole COMMAND"), None);
     }

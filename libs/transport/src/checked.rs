@@ -1,8 +1,8 @@
 //! Small files that are checked when they are read.
 //!
-//! Older releases must still read a file that they know, so it cannot carry a checksum itself. Such a file gets a *twin*,
-//! `NAME.twin`, with the same content behind a checksum. An older release leaves the twin as it is, so a file that differs from
-//! its twin is either damaged or newer. Its reader knows which of the two is safe to believe.
+//! These files have a fixed form, with no room for a checksum. Such a file gets a *twin*, `NAME.twin`, with the same content behind a
+//! checksum. Old stored data can have a file that was written without its twin, so a file that differs from its twin is either damaged
+//! or newer. Its reader knows which of the two is safe to believe.
 
 use crate::durable::{self, FileError};
 use sha2::{Digest, Sha256};

@@ -164,7 +164,7 @@ impl Paths {
     /// Returns the directory in which agents keep their state (`HA_RSCTMP`).
     ///
     /// That is the agents' own, where they also find what they have started under Pacemaker. Nodes that share a machine each have
-    /// another, and so has one on which a release up to 0.2.0 has run since the boot.
+    /// another, and a node that has such a directory keeps it until it boots.
     #[must_use]
     pub fn agents_state_dir(&self) -> PathBuf {
         let (own, usual) = (

@@ -108,7 +108,7 @@ pub struct Named {
     pub node: String,
     /// The id of its cluster.
     pub cluster_id: String,
-    /// Its Raft id; missing in certificates of founders and of the first versions.
+    /// Its Raft id; missing in certificates of founders, and in old stored ones.
     pub raft_id: Option<u64>,
     /// SHA-256 of its public key, hexadecimal.
     pub key: String,

@@ -531,7 +531,7 @@ impl Members {
             return judge_remote(now, named);
         }
         let now = self.newest(now);
-        // Certificates of the first versions do not contain the Raft id; the configuration file may have it.
+        // Old stored certificates do not contain the Raft id; the configuration file may have it.
         let configured = self.before.members.get(&named.node);
         let configured = configured.filter(|m| m.shows(named)).map(|m| m.raft_id);
         let joined = named.raft_id.or(configured);

@@ -28,7 +28,8 @@ pub use device::{
 pub use fencer::{DeviceChecks, Fencer, FencingPath, PowerSource};
 pub use history::{Entry as HistoryEntry, State as HistoryState};
 pub use input::{
-    AskId, CallResult, ClientId, Grade, Input, Job, Now, Offer, Power, RelayId, Reply, Request, RunId,
+    AskId, CallResult, ClientId, Grade, Input, Job, Now, Offer, Power, RelayId, Reply, Request,
+    RunId,
 };
 pub use registrations::Registration;
 pub use registry::{Problem, Registry};

@@ -39,7 +39,10 @@ pub(crate) fn request(
         match outcome.kind {
             Some(outcome::Kind::Done(answer)) => drop(all.done.insert(node, answer)),
             Some(outcome::Kind::Failed(reason)) => drop(all.failed.insert(node, reason)),
-            Some(outcome::Kind::Unsupported(_)) | None => drop(all.failed.insert(node, "its version of Systole does not know this task".to_owned())),
+            Some(outcome::Kind::Unsupported(_)) | None => drop(all.failed.insert(
+                node,
+                "its version of Systole does not know this task".to_owned(),
+            )),
         }
     }
     Ok(all)

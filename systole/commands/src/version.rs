@@ -22,7 +22,7 @@ pub(crate) fn commit() -> Option<&'static str> {
     COMMIT.get().copied()
 }
 
-/// Returns a text such as `0.2.0 (1a2b3c4d)`.
+/// Returns a text such as `0.8.0 (1a2b3c4d)`.
 pub(crate) fn text() -> String {
     match commit() {
         Some(commit) => format!("{NUMBER} ({commit})"),

@@ -28,7 +28,10 @@ impl<'d> StoredPlan<'d> {
     /// Returns a field; empty if it is missing.
     pub fn field(self, name: &str) -> &'d str {
         let name = property(name);
-        let pair = self.0.children().find(|pair| pair.attr("name") == Some(&name));
+        let pair = self
+            .0
+            .children()
+            .find(|pair| pair.attr("name") == Some(&name));
         pair.and_then(|pair| pair.attr("value")).unwrap_or_default()
     }
 
@@ -41,7 +44,6 @@ impl<'d> StoredPlan<'d> {
             why => Some(why),
         }
     }
-
 }
 
 /// Returns the name of the cluster property that holds a field.

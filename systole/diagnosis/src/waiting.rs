@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct Waits(BTreeMap<String, Awaited>);
 
 impl Waits {
-    /// Asks the daemon. It knows nothing if the coordinator runs an earlier version.
+    /// Asks the daemon. Nothing is known without a coordinator.
     pub(crate) fn ask(source: &mut Source, live: Option<&NodeView>) -> Self {
         let has_coordinator = live.is_some_and(|live| live.quorate && live.coordinator.is_some());
         let reports = has_coordinator.then(|| crate::reports::ask(source));

@@ -351,7 +351,6 @@ fn change(action: Action, arguments: &Arguments, output: &mut Output) -> Result<
     let result = source.change(&operation, &action.to_string(), limit);
     match result {
         Ok(()) => {
-            restore_dropped_cluster_options(&mut source, &kept, limit)?;
             notes.iter().for_each(|note| eprintln!("cibadmin: {note}"));
             Ok(exit::OK)
         }
@@ -402,41 +401,6 @@ fn options_kept_despite_operation(source: &mut Source, operation: &Operation) ->
     old.map_or_else(Vec::new, |old| {
         lasting::options_kept_despite(operation, &old)
     })
-}
-
-/// Sets the cluster options in `kept` again if the preceding change has removed them. A current coordinator keeps these options by itself, but
-/// one of release 0.6.0 or earlier does not.
-fn restore_dropped_cluster_options(
-    source: &mut Source,
-    kept: &[Kept],
-    limit: Option<Duration>,
-) -> Result<(), Failure> {
-    if kept.is_empty() {
-        return Ok(());
-    }
-    let present = source.document()?.child_or_insert("configuration").clone();
-    let mut wanted = present.clone();
-    for Kept { option, value, .. } in kept {
-        if lasting::value(&present, option) != Some(value) {
-            lasting::set(&present, &mut wanted, option, value);
-        }
-    }
-    if wanted != present {
-        let options = wanted.child("crm_config").cloned();
-        let operation = Operation::new(Action::Modify, options).in_section("crm_config");
-        source.change(&operation, "modify", limit).map_err(|_| {
-            let names = Vec::from_iter(
-                kept.iter()
-                    .map(|it| format!("{}={}", it.option.name, it.value)),
-            );
-            let text = format!(
-                "the change was made, but it has dropped {}: set that again",
-                names.join(" and ")
-            );
-            Failure::new(exit::ERROR, text)
-        })?;
-    }
-    Ok(())
 }
 
 /// Adds how to load an older document anyway: its configuration alone has no version.

@@ -111,7 +111,7 @@ fn hide_passwords(element: &mut Element) -> Vec<String> {
     hidden
 }
 
-/// Masks the passwords that an agent or an earlier release has printed.
+/// Masks the passwords that an agent has printed, or that an old log contains.
 fn masked(text: String, passwords: &[String]) -> String {
     let mut distinct: Vec<&String> = passwords.iter().collect();
     // One password may be a part of another.

@@ -150,9 +150,7 @@ fn a_command_halts_is_resumed_and_then_all_stops() {
 #[test]
 #[ignore = "soak: reboots three hosts, then two"]
 fn hosts_reboot_one_after_the_other() {
-    let files = [
-        ("lib/ocf/resource.d/test/Echo", ECHO, 0o755),
-    ];
+    let files = [("lib/ocf/resource.d/test/Echo", ECHO, 0o755)];
     let Some(hosts) = executable("rolling").and_then(|p| Hosts::boot("rolling", &p, &files)) else {
         return;
     };

@@ -66,10 +66,7 @@ impl Example<'_> {
         }
         assert_eq!(ask("cibadmin --query --scope configuration"), before);
         let status = ask("cibadmin --query --scope status");
-        for trace in [
-            format!("\"{}", self.service),
-            format!("-{}", self.service),
-        ] {
+        for trace in [format!("\"{}", self.service), format!("-{}", self.service)] {
             assert!(!status.contains(&trace), "{trace} is in:\n{status}");
         }
         assert!(!self.is_seen(&reader), "still {}", self.sign);

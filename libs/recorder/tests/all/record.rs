@@ -115,9 +115,7 @@ fn damage_costs_only_what_is_damaged() {
         701..=702,
     );
     assert_eq!(
-        search::find(dir.path(), &Query::since(0))
-            .unwrap()
-            .damaged,
+        search::find(dir.path(), &Query::since(0)).unwrap().damaged,
         [first]
     );
     let kept = times(dir.path());

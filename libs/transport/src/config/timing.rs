@@ -62,8 +62,7 @@ cib::with_core_timeouts! {
     }
 }
 
-/// The failure time-out where the stall tolerance does not apply: more than silence speaks for a failure, or an older member
-/// holds the feature level back.
+/// The failure time-out where the stall tolerance does not apply: more than silence speaks for a failure.
 const BRIEF_TIMEOUT_MS: u64 = 1_500;
 
 cib::with_core_timeouts! {

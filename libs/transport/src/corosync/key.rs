@@ -11,7 +11,7 @@ const SHORTEST: usize = 128;
 /// Returns a key as it is, and as other machines may have it: with one more final newline, or one less. Templates and editors
 /// add one. None is shorter than `shortest`.
 ///
-/// Messages are sealed with the key as it is, because earlier releases know no other form.
+/// Messages are sealed with the key as it is.
 #[must_use]
 pub fn key_forms(bytes: &[u8], shortest: usize) -> Vec<Vec<u8>> {
     let mut forms = vec![bytes.to_vec()];
@@ -107,7 +107,7 @@ mod tests {
         assert_eq!(key.open::<String>(b"here", &sealed), None);
     }
 
-    /// The asker seals and opens as release 0.4.0 does.
+    /// The asker seals and opens with its key as it is.
     #[test]
     fn keys_may_differ_by_a_final_newline_and_by_nothing_else() {
         let key = |end: &str| Key::of(&[&[1; SHORTEST], end.as_bytes()].concat());

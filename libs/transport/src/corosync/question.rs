@@ -24,11 +24,9 @@ pub(super) struct Question {
     pub(super) cluster: String,
     pub(super) node: String,
     nonce: String,
-    /// The asker's boot, unless a daemon has run in it. Release 0.3.0 does not say.
-    #[serde(default)]
+    /// The asker's boot, unless a daemon has run in it.
     pub(super) boot: Option<Boot>,
-    /// The number of nodes in its list; likewise.
-    #[serde(default)]
+    /// The number of nodes in its list.
     pub(super) listed_nodes: usize,
 }
 

@@ -61,7 +61,9 @@ impl World {
                     drop(self.relays.insert(relay, order));
                 }
                 Command::Reply { client, reply } => self.answered(client, &reply, seed),
-                Command::Log { .. } | Command::SavePendingPowerOn(_) | Command::PowerOnFailed { .. } => {}
+                Command::Log { .. }
+                | Command::SavePendingPowerOn(_)
+                | Command::PowerOnFailed { .. } => {}
             }
         }
     }

@@ -3,8 +3,8 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a driver of tests")]
 
 use cib::fencing::Purpose;
-use stonithd_core::*;
 use std::{collections::VecDeque, fmt::Write, fs, path::Path};
+use stonithd_core::*;
 
 #[test]
 fn all() {

@@ -6,10 +6,9 @@ use proto::local::{
     CallRequest, MembersRequest, QueryRequest, StateRequest, local_client::LocalClient,
 };
 use protocol::{
-    request::{RefusalKind, Response},
+    request::{RefusalKind, Request, Response},
     view::NodeView,
 };
-use serde::Serialize;
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::{Code, transport::Channel};
@@ -54,13 +53,13 @@ pub(super) enum CallError {
     Answer(String),
 }
 
-/// Sends a request, of the released type or its successor, and waits until it has taken effect.
+/// Sends a request, and waits until it has taken effect.
 ///
 /// # Errors
 /// The request failed, or its outcome is unknown.
 pub(super) async fn call(
     config: &Config,
-    request: &impl Serialize,
+    request: &Request,
     limit: Duration,
 ) -> Result<Response, CallError> {
     let body = serde_json::to_vec(request).map_err(|e| CallError::Answer(e.to_string()))?;

@@ -87,9 +87,7 @@ fn to_remove(view: &NodeView) -> Result<&[NodeName], Failure> {
     match &view.takeover {
         Some(TakeoverView::Removes(nodes)) => Ok(nodes),
         Some(TakeoverView::Refused(reason)) => Err(reason.as_str().into()),
-        None if !view.quorate || view.cannot_commit => {
-            Err("the running daemon is older than this program: run 'systole cluster restart' first".into())
-        }
+        None if !view.quorate => Err("this node has nothing to take over now; see: systole status".into()),
         None => Err("this node has quorum; there is nothing to take over (if changes time out, see systole status on the coordinator)".into()),
     }
 }

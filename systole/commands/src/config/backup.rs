@@ -354,7 +354,7 @@ struct Backup {
 }
 
 impl Backup {
-    /// Checks all of it, so that nothing of a damaged backup is used. Those of earlier releases have no checksum.
+    /// Checks all of it, so that nothing of a damaged backup is used. An old backup has no checksum.
     fn of(root: Element, name: &str) -> Result<Self, Failure> {
         let wrong = |why: &str| Failure::new(exit::DATA, format!("{name} {why}"));
         if root.name() != ROOT {

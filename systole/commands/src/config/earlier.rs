@@ -342,7 +342,7 @@ mod tests {
         assert_eq!(restored(&[None, pair]), Some("wait"));
         assert_eq!(restored(&[Some("nonsense"), pair]), Some("wait"));
         assert_eq!(restored(&[majority, pair]), majority);
-        // Release 0.6.0 could store a version that lacks the option although its earlier value was still in force. A rollback to such a version
+        // Old stored data can have a version that lacks the option although its earlier value was still in force. A rollback to such a version
         // must restore that earlier value.
         assert_eq!(restored(&[majority, None, pair]), majority);
         assert_eq!(restored(&[None, None]), None);

@@ -9,7 +9,7 @@ use proto::tasks::{Inventory, task::Kind};
 use std::fs;
 
 /// The request for a suggested health check is sent as an inventory task, whose otherwise empty `<configuration>` has these three
-/// attributes. A node that runs an earlier release ignores them, and answers with an empty inventory.
+/// attributes. A node whose version does not know them answers with an empty inventory.
 const AGENT: &str = "listening-agent";
 const RESOURCE: &str = "listening-resource";
 const ADDRESS: &str = "listening-address";

@@ -52,9 +52,9 @@ pub(crate) fn others(source: &mut Source, limit: Duration) -> Result<(), Failure
     ))? {
         return Err(Failure::new(exit::ERROR, "nothing was changed"));
     }
-        stop_resources(source, &nodes, limit)?;
-        let outcomes = tasks::request(source, Kind::Stop(Nothing {}), &others)?;
-        outcomes.check("the resources have stopped, but not every node has")?;
+    stop_resources(source, &nodes, limit)?;
+    let outcomes = tasks::request(source, Kind::Stop(Nothing {}), &others)?;
+    outcomes.check("the resources have stopped, but not every node has")?;
     wait_until_gone(source, &others, limit)?;
     for witness in members
         .iter()

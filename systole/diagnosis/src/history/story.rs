@@ -566,7 +566,7 @@ impl Story {
     }
 }
 
-/// The cluster's own memory and the records of earlier releases hold only the grade of a fencing. The kinds that its devices
+/// The cluster's own memory and old stored events hold only the grade of a fencing. The kinds that its devices
 /// have now are the best guess at what it has shown.
 fn confirm_by_present_devices(events: &mut [Occurrence], daemon: &mut Daemon) {
     let mut document = None;

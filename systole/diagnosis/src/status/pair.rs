@@ -126,7 +126,6 @@ impl<'a> Pair<'a> {
         }
         let then = match self.fences_in_ms() {
             Some(ms) => format!("{own} fences it{}", about(Some(ms))),
-            // A daemon of an earlier release does not say when.
             None => format!("{lost}, and {own} fences it in its turn"),
         };
         let risk = format!("If {other} is only cut off, it may fence {own} first");

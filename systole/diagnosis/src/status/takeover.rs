@@ -74,7 +74,7 @@ pub fn of_cluster(
     if nodes.filter(|it| it.online && !it.standby).count() < 2 {
         return None;
     }
-    // An earlier release tells nothing, and knows no choice.
+    // If the daemon has told nothing, the forecast assumes that the cluster waits.
     let told = rules.unfenced;
     let scene = Scene {
         stakes: Stakes::of(cib, &options, view),

@@ -971,7 +971,9 @@ fn a_rolling_maintenance_ends_its_own_standby() {
         <nvpair id="h" name="systole-rolling-halted" value="late"/></cluster_property_set>"#;
     let mut cib = Element::parse(&three("", "", &[])).unwrap();
     let configuration = cib.child_or_insert("configuration");
-    configuration.child_or_insert("crm_config").push(Element::parse(plan).unwrap());
+    configuration
+        .child_or_insert("crm_config")
+        .push(Element::parse(plan).unwrap());
     let standby = crate::what_if::Edit::Standby("gamma".to_owned(), true);
     standby.apply(&mut cib, 0).unwrap();
     let text = shown(&cib.to_xml());

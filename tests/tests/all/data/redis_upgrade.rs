@@ -50,18 +50,6 @@ impl Redis {
 #[test]
 #[ignore = "slow: needs a build of the last release"]
 fn redis_fails_over_and_moves_between_the_releases() {
-    fail_over_and_move(|others| others.join(","));
-}
-
-/// The copies that the agent of 0.4.0 runs do not count.
-#[test]
-#[ignore = "soak: needs a build of 60233f9a"]
-fn so_it_does_beside_the_agent_that_called_debians() {
-    fail_over_and_move(|others| others[0].to_owned());
-}
-
-/// `counted` returns the standbys in the record after the first upgrade. It gets the replicas, of which the first is upgraded.
-fn fail_over_and_move(counted: fn(&[&str]) -> String) {
     let Some(cluster) = of_last_release("Redis in an upgrade", &["--guests", "1"]) else {
         return;
     };
@@ -70,9 +58,7 @@ fn fail_over_and_move(counted: fn(&[&str]) -> String) {
     let second = other(first);
     redis.write(1..=100, 2);
     redis.upgrade(second);
-    let standbys = counted(&Vec::from_iter(
-        NODES.into_iter().filter(|node| *node != first),
-    ));
+    let standbys = Vec::from_iter(NODES.into_iter().filter(|node| *node != first)).join(",");
     redis.wait_for_record(&format!("primary={first} standbys={standbys} "));
     redis.kill_process();
     assert_eq!((redis.count(), site.primary()), (100, second));
@@ -97,35 +83,4 @@ fn fail_over_and_move(counted: fn(&[&str]) -> String) {
     redis.write(201..=300, 2);
     redis.kill_process();
     assert_eq!((redis.count(), site.cluster.fenced()), (300, 0));
-}
-
-/// Later releases promote no copy there.
-#[test]
-#[ignore = "soak: needs a build of 60233f9a"]
-fn a_primary_on_a_remote_node_hands_over_after_an_upgrade() {
-    let lab = ["--guests", "1", "--remotes", "1"];
-    let Some(cluster) = of_last_release("remote Redis in an upgrade", &lab) else {
-        return;
-    };
-    cluster.on("remote1", "install -d -o redis -g redis /run/node/redis");
-    cluster.run("crm_standby -N gamma -v on && crm_resource --wait");
-    let redis = Redis::on(cluster, EVERY_WRITE_ON_DISK, "");
-    let cluster = &redis.0.cluster;
-    redis.write(1..=100, 2);
-    // Only the remote copy gets the next writes.
-    for node in ["alpha", "beta"] {
-        cluster.run(&format!(
-            "crm_resource --ban -r db -N {node} && crm_resource --wait"
-        ));
-    }
-    assert_eq!(redis.count(), 100);
-    redis.write(101..=200, 0);
-    NODES
-        .into_iter()
-        .chain(["remote1"])
-        .for_each(|node| redis.upgrade(node));
-    assert_eq!(redis.count(), 200);
-
-    cluster.run("crm_resource --clear -r db -N alpha");
-    assert_eq!((redis.0.primary(), redis.count()), ("alpha", 200));
 }

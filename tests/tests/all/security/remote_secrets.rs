@@ -1,7 +1,7 @@
 //! What a remote node learns of the cluster's secrets, and what it deletes (safety.md, 44).
 
 use super::{IDENTITY, assert_has};
-use std::{collections::BTreeSet, fs, path::PathBuf};
+use std::{collections::BTreeSet, fs};
 use tests::{
     CommandLab,
     cluster::{Cluster, FENCE, eventually},
@@ -214,8 +214,14 @@ set("meta_attributes", "apart", "collocated", "false"),
     assert_has(&cluster.lab.log("alpha"), "cannot log in with (secret)");
 }
 
-/// Gives remote1 all the files of a member, as earlier releases did, and expects that it deletes the right ones after `upgrade`.
-fn cleans_up(lab: CommandLab, upgrade: impl FnOnce(&Cluster)) {
+/// Gives remote1 all the files of a member, and expects that it deletes the right ones after a restart.
+#[test]
+#[ignore = "needs a lab"]
+fn a_remote_node_deletes_the_secrets_that_it_does_not_need() {
+    let Some(program) = executable("the clean-up of a remote node") else {
+        return;
+    };
+    let lab = CommandLab::up(&program, &LAB);
     let resources = ["db", "spare", "away"].map(|id| teller(id, ""));
     let constraints = prefers("db", "remote1") + &prefers("spare", "alpha") + &ban("away");
     let cluster = cluster(lab, &resources.concat(), &constraints);
@@ -235,7 +241,7 @@ fn cleans_up(lab: CommandLab, upgrade: impl FnOnce(&Cluster)) {
     );
     assert_eq!(all.matches("MARK-").count(), 7, "{all}");
 
-    upgrade(&cluster);
+    cluster.on("remote1", "systole cluster restart");
     let only = |expected: &str| {
         let now = || stored(&cluster, "remote1");
         tests::Wait::USUAL.until_or_show(
@@ -255,42 +261,4 @@ fn cleans_up(lab: CommandLab, upgrade: impl FnOnce(&Cluster)) {
         words("away db device-file former next spare")
     );
     assert_eq!(cluster.fenced(), 0);
-}
-
-#[test]
-#[ignore = "needs a lab"]
-fn a_remote_node_deletes_the_secrets_that_it_does_not_need() {
-    let Some(program) = executable("the clean-up of a remote node") else {
-        return;
-    };
-    cleans_up(CommandLab::up(&program, &LAB), |cluster| {
-        cluster.on("remote1", "systole cluster restart");
-    });
-}
-
-#[test]
-#[ignore = "slow: needs a build of 4e8fc1dc"]
-fn an_upgraded_remote_node_deletes_what_the_last_release_has_sent() {
-    let test = "the clean-up after an upgrade";
-    let Some(old) = std::env::var_os("SYSTOLE_OLD_BIN").map(PathBuf::from) else {
-        println!("skipped: {test}: needs the last release in SYSTOLE_OLD_BIN");
-        return;
-    };
-    let Some(new) = executable(test) else {
-        return;
-    };
-    let lab = CommandLab::up(&old, &LAB);
-    fs::copy(new, lab.dir().join("shared/new")).unwrap();
-    cleans_up(lab, |cluster| {
-        let upgrade = "mount --bind /run/lab/new /run/lab/bin/systole && systole cluster restart";
-        cluster.on("remote1", upgrade);
-        eventually("the token goes while the members are old", || {
-            !stored(cluster, "remote1").contains("device-file")
-        });
-        assert!(stored(cluster, "remote1").is_superset(&words("db spare")));
-        for node in ["alpha", "beta"] {
-            cluster.on(node, upgrade);
-            cluster.rest();
-        }
-    });
 }

@@ -209,7 +209,9 @@ impl World {
                 }
                 None => (self.reply, self.switched) = (Some(reply), None),
             },
-            Command::Log { .. } | Command::SavePendingPowerOn(_) | Command::PowerOnFailed { .. } => {}
+            Command::Log { .. }
+            | Command::SavePendingPowerOn(_)
+            | Command::PowerOnFailed { .. } => {}
         }
     }
 

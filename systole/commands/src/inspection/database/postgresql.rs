@@ -147,7 +147,6 @@ fn directory(resource: &NewResource, node: &str) -> Result<Option<Directory>, St
             .map(Control::checkpoint)
             .unwrap_or_default(),
         is_pristine: control.as_ref().is_some_and(Control::is_pristine),
-        was_a_copy: need.examine(|| Ok(postgresql::was_a_copy(data)))?,
     }))
 }
 

@@ -10,7 +10,7 @@ use std::path::Path;
 pub(in crate::service) const WAIT_FOR_LAST_PRIMARY: &str = "wait_last_known_master";
 /// A replica takes over at once, without waiting for a killed primary to load its data again.
 const GIVES_WAY: (&str, &str) = (MOVE_AFTER_FAILURES.name, "1");
-/// Up to release 0.5.0, a crash barred the node instead, even if no other had a copy.
+/// A service from an old template has this instead: a crash bars the node, even if no other has a copy.
 const NO_RESTART_IN_PLACE: (&str, &str) = (MIGRATION_THRESHOLD.name, "1");
 const DEBIANS_CONFIG: &str = "/etc/redis/redis.conf";
 /// A hang, and a replica that no longer follows, are noticed by the next monitor of the primary.

@@ -16,9 +16,6 @@ pub(in crate::inspection::database) struct Directory {
     pub(super) checkpoint: (u64, u64),
     /// Nothing has ever been created in it.
     pub(super) is_pristine: bool,
-    /// It has been one of a service's copies before. Only commands up to release 0.5.0 ask for that.
-    #[serde(default)]
-    pub(super) was_a_copy: bool,
 }
 
 /// Whether a folder has a database of PostgreSQL, or the remains of one.
