@@ -1,6 +1,6 @@
--- Refuses the installation on a kernel that is too old, and while a real Pacemaker or Corosync runs. rpm takes the
--- stand-ins for upgrades of their packages, so nothing would stop the old daemons. A script that runs before the whole
--- transaction has to be in Lua.
+-- Refuses the installation on a kernel that is too old, in a running cluster whose feature level is too low, and while a
+-- real Pacemaker or Corosync runs. rpm takes the stand-ins for upgrades of their packages, so nothing would stop the old
+-- daemons. A script that runs before the whole transaction has to be in Lua.
 -- luacheck: read globals posix
 
 -- The kernel keeps 15 bytes of a name.
@@ -55,6 +55,19 @@ end
 local release = posix.uname("%r")
 if rank_of(release) < rank_of("@KERNEL@") then
     error("Systole needs Linux @KERNEL@ or later, but this machine runs " .. release .. ". Boot a newer kernel first.", 0)
+end
+
+-- A machine that is just being installed has no shell yet, and then nothing is printed.
+local shell = io.popen([==[
+@LEVEL_CHECK@
+why_not_upgradable
+]==])
+if shell then
+    local refusal = shell:read("*a") or ""
+    shell:close()
+    if refusal ~= "" then
+        error(refusal, 0)
+    end
 end
 
 for _, pid in ipairs(posix.dir("/proc") or {}) do

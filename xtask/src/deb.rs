@@ -93,11 +93,8 @@ pub(crate) fn package_with(
     let control = root.join("DEBIAN");
     fs::create_dir(&control)?;
     for script in SCRIPTS {
-        let (text, file) = (
-            fs::read_to_string(source.join(script))?,
-            control.join(script),
-        );
-        fs::write(&file, text.replace("@KERNEL@", dist::oldest_kernel()))?;
+        let file = control.join(script);
+        fs::write(&file, maintainer_script(script)?)?;
         dist::make_executable(&file)?;
     }
     fs::write(control.join("conffiles"), format!("/{setting}\n"))?;
@@ -159,6 +156,13 @@ pub(crate) fn libc_minor(program: &[u8]) -> u32 {
     minor.max().unwrap_or(31)
 }
 
+fn maintainer_script(name: &str) -> io::Result<String> {
+    let text = fs::read_to_string(run::root().join("packaging/debian").join(name))?;
+    Ok(text
+        .replace("@KERNEL@", dist::oldest_kernel())
+        .replace("@LEVEL_CHECK@\n", &dist::level_check()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -168,8 +172,7 @@ mod tests {
         if !run::exists("dpkg") {
             return println!("skipped: the check of the kernel: dpkg is not installed");
         }
-        let script = fs::read_to_string(run::root().join("packaging/debian/preinst")).unwrap();
-        let script = script.replace("@KERNEL@", dist::oldest_kernel());
+        let script = maintainer_script("preinst").unwrap();
         let preinst = |options: &[&str], action| {
             let mut shell = Command::new("setarch");
             shell.arg(std::env::consts::ARCH).args(options);
@@ -184,6 +187,52 @@ mod tests {
             );
         }
         preinst(&["--uname-2.6"], "abort-upgrade").unwrap();
+    }
+
+    #[test]
+    fn the_package_refuses_a_running_cluster_whose_level_is_too_low() {
+        if !run::exists("dpkg") {
+            return println!("skipped: the check of the feature level: dpkg is not installed");
+        }
+        // A function takes the place of the installed program. It fails if no daemon answers.
+        let installed = r#"systole() { [ -n "$STATUS" ] && echo "$STATUS"; }"#;
+        let script = format!("{installed}\n{}", maintainer_script("preinst").unwrap());
+        let upgrade = |status: &str| {
+            let mut shell = Command::new("sh");
+            shell.args(["-c", &script, "preinst", "upgrade"]);
+            run::output(shell.env("STATUS", status)).map_err(|error| error.to_string())
+        };
+        let running = |version: &str, rest: &str| {
+            upgrade(&format!(
+                "  version    {version} (1a2b3c4d)\n  alpha            online (life 1)\n{rest}"
+            ))
+        };
+        for (version, rest, said) in [
+            ("0.1.0", "", "runs at feature level 1,"),
+            ("0.6.0", "feature level 6", "runs at feature level 6,"),
+            (
+                "0.7.0",
+                "feature level 5, held back by c (not heard)",
+                "held back by c (not heard)",
+            ),
+            (
+                "0.7.0",
+                "feature level 4\nthe option x holds that level",
+                "the option x holds",
+            ),
+            (
+                dist::VERSION,
+                "crmd still runs version 0.3.0: x\nfeature level 3",
+                "runs at feature level 3,",
+            ),
+        ] {
+            let refusal = running(version, rest).unwrap_err();
+            assert!(refusal.contains(said), "{refusal}");
+        }
+        running("0.7.0", "feature level 7").unwrap();
+        running(dist::VERSION, "feature level 6").unwrap();
+        upgrade("  version    0.7.0\nfeature level 1").unwrap();
+        upgrade("").unwrap();
     }
 
     #[test]

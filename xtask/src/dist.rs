@@ -15,6 +15,13 @@ use std::{
 
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// The shell function with which the packages refuse to upgrade a running cluster whose feature level is too low.
+pub(crate) fn level_check() -> String {
+    include_str!("../../packaging/level-check")
+        .replace("#!/bin/sh\n", "")
+        .replace("@VERSION@", VERSION)
+}
+
 /// The oldest Linux on which the packages may be installed.
 pub(crate) fn oldest_kernel() -> &'static str {
     include_str!("../../packaging/oldest-kernel").trim()

@@ -139,6 +139,7 @@ fn write_spec(work: &Path, revision: u32, files: &str) -> io::Result<PathBuf> {
     let script = |name| {
         read(name).map(|text| {
             text.replace("#!/bin/sh\n", "")
+                .replace("@LEVEL_CHECK@\n", &dist::level_check())
                 .replace('%', "%%")
                 .replace('\t', "    ")
         })
@@ -246,6 +247,20 @@ mod tests {
         let said = run::output(old.current_dir(&work)).unwrap();
         assert!(
             said.contains("needs Linux 5.10") && said.ends_with("installed: ."),
+            "{said}"
+        );
+        let installed = work.join("installed-program/systole");
+        fs::create_dir(work.join("installed-program")).unwrap();
+        let status = "#!/bin/sh\necho '  alpha online (life 1)'\necho 'feature level 6'\n";
+        fs::write(&installed, status).unwrap();
+        dist::make_executable(&installed).unwrap();
+        let mut low = Command::new("unshare");
+        low.args(["--pid", "--fork", "--kill-child", "--mount-proc", "--net"]);
+        let script = format!("PATH=$PWD/installed-program:$PATH; {INSTALL}");
+        low.args(["sh", "-c", &script, "sh", "sleep", "sleep"]);
+        let said = run::output(low.current_dir(&work)).unwrap();
+        assert!(
+            said.contains("runs at feature level 6,") && said.ends_with("installed: ."),
             "{said}"
         );
         let in_container = beside("unshare --pid --fork ./corosync", "corosync");
