@@ -129,7 +129,7 @@ impl TooLow {
     pub fn remedy(&self) -> String {
         let outdated = (!self.outdated.is_empty()).then(|| {
             format!(
-                "upgrade {} to release 0.7.0 first",
+                "upgrade {} to release 0.7.0 first, or else stop the whole cluster, upgrade every node, and start it",
                 self.outdated.join(", ")
             )
         });

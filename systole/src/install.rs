@@ -131,7 +131,9 @@ impl Arguments {
     }
 
     fn install(&self, tree: &Tree, outcome: &mut Outcome) -> Result<(), Failure> {
-        if self.root.as_ref().is_none_or(|root| root == Path::new("/")) && self.export.is_none() {
+        let is_for_this_machine =
+            self.root.as_ref().is_none_or(|root| root == Path::new("/")) && self.export.is_none();
+        if is_for_this_machine {
             kernel::check()?;
         }
         let is_recorded = self.export.is_none();
@@ -140,6 +142,10 @@ impl Arguments {
             false => None,
         };
         let is_first = record.is_none();
+        // A first installation under another prefix replaces nothing that a node runs.
+        if is_for_this_machine && (self.is_system() || !is_first) {
+            commands::upgrade::check_this_node("nothing was installed")?;
+        }
         let files = contents::all(&self.prefix)?;
         let paths = Vec::from_iter(files.iter().map(|(path, _)| tree.path(path)));
         let plan = Plan::install(tree, record.unwrap_or_default(), files, is_recorded)?;

@@ -44,6 +44,7 @@ mod slow_stops;
 mod table;
 mod task_process;
 mod tasks;
+pub mod upgrade;
 mod validation;
 pub mod version;
 pub mod watch;

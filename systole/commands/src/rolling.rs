@@ -18,7 +18,7 @@ use crate::{
     parts::PAUSE,
     progress::Progress,
     report::Report,
-    tasks,
+    tasks, upgrade,
 };
 use cib::Element;
 use clap::{ArgGroup, Args};
@@ -105,6 +105,7 @@ impl Rolling {
         document: &Element,
         report: &mut Report,
     ) -> Result<bool, Failure> {
+        upgrade::check(source, "nothing was begun")?;
         let view = View::of(document, time::now_s());
         let plan = Plan {
             nodes: self.order(source, document, &view)?,

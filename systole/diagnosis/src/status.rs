@@ -13,6 +13,7 @@ mod device_times;
 mod devices;
 mod doubles;
 mod failed_starts;
+pub mod feature_level;
 pub mod fence_faults;
 mod fencing;
 pub mod glance;
@@ -327,6 +328,8 @@ struct Asked {
     /// This node's addresses and ports according to `systole.toml`.
     in_file: Vec<IpAddr>,
     ports_in_file: Option<transport::config::Ports>,
+    /// The feature level is too low. It is only said of the present, because this version did not run at an earlier time.
+    low_level: Option<Problem>,
 }
 
 impl Asked {
@@ -608,6 +611,7 @@ impl Answer {
             in_file,
             ports_in_file: Some(ports),
             rebooting: devices::rebooting(&mut source, &live, now_s),
+            low_level: feature_level::too_low(&live, feature_level::is_held(&document, now_s)),
             live: Some(live),
             fencing: Some(fencing),
         };
@@ -642,6 +646,7 @@ impl Answer {
             in_file,
             ports_in_file,
             mut rebooting,
+            low_level,
         } = asked;
         let mut fencing = fencing.unwrap_or_else(|| Fencing::of(view));
         fencing.waived = crate::waiver::holds(cib, view);
@@ -688,7 +693,8 @@ impl Answer {
         // Worst first: problems of the whole cluster, then what is down, then what is only a restriction.
         let partner = live.and_then(|live| Pair::of(live, rules));
         let of_pair = partner.and_then(|pair| pair.problem(view, &fencing));
-        let mut problems = problems::whole(cib, view, &cluster, of_pair);
+        let mut problems = Vec::from_iter(low_level);
+        problems.extend(problems::whole(cib, view, &cluster, of_pair));
         problems.extend(live.and_then(|live| network::edited(live, &in_file, ports_in_file?)));
         let concerns = live.iter().flat_map(|live| &live.concerns);
         let (hidden, apparent): (Vec<_>, Vec<_>) = concerns.partition(|c| c.is_hidden);

@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
 mod going_back;
+mod low_level;
 mod rolling;
 
 use std::{

@@ -3,10 +3,12 @@
 use super::{
     Failure, addresses, call,
     output::say,
+    status,
     stop::{ends_within, send},
     waiting,
 };
 use clap::Args;
+use diagnosis::status::feature_level;
 use rustix::process::Signal;
 use std::{
     fs,
@@ -50,6 +52,7 @@ impl Restart {
         };
         has_identity(config)?;
         reads_format(config)?;
+        serves_level(config).await?;
         keeps_watchdog(config).await?;
         let has_new_addresses = addresses::check(config).await?;
         replace_supervisor(config, supervisor).await?;
@@ -101,6 +104,17 @@ fn reads_format(config: &Config) -> Result<(), Failure> {
         )
         .into()),
         _ => Ok(()),
+    }
+}
+
+/// Refuses if the running daemons manage a cluster whose feature level is too low for the new ones.
+async fn serves_level(config: &Config) -> Result<(), Failure> {
+    let Ok(view) = call::state(config).await else {
+        return Ok(());
+    };
+    match feature_level::obstacle_to_upgrade(&view, status::is_level_held(config).await) {
+        Some(obstacle) => Err(format!("nothing was restarted. {obstacle}").into()),
+        None => Ok(()),
     }
 }
 

@@ -3,8 +3,8 @@
 use super::{Failure, call, output::say};
 use crate::{report::Report, version};
 use cib::options::cluster::HOLD_FEATURE_LEVEL;
+use diagnosis::status::feature_level::{is_held, too_low};
 use protocol::view::NodeView;
-use scheduler::Options;
 use serde_json::{Map, json};
 use std::path::Path;
 use supervise::SUPERVISOR;
@@ -26,9 +26,16 @@ pub(super) async fn run(config: &Config) -> Result<(), Failure> {
         }
     }
     let view = call::state(config).await?;
+    let is_held = is_level_held(config).await;
+    let low_level = too_low(&view, is_held);
+    // `packaging/level-check` reads the lines about the versions, the members and the level.
     if view.version != version::NUMBER {
+        let next = match low_level {
+            Some(_) => "see the problem below",
+            None => "to replace it, run `systole cluster restart`",
+        };
         say(format_args!(
-            "crmd still runs version {}: to replace it, run `systole cluster restart`",
+            "crmd still runs version {}: {next}",
             view.version
         ));
     }
@@ -53,7 +60,9 @@ pub(super) async fn run(config: &Config) -> Result<(), Failure> {
     if let Some(line) = feature_level(&view) {
         say(line);
     }
-    if is_level_held(config).await {
+    if let Some(problem) = low_level {
+        say(format_args!("PROBLEM: {problem}"));
+    } else if is_held {
         let name = HOLD_FEATURE_LEVEL.name;
         say(format_args!(
             "the option {name} holds that level; to let it rise: crm_attribute --name {name} --delete"
@@ -62,13 +71,13 @@ pub(super) async fn run(config: &Config) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn is_level_held(config: &Config) -> bool {
+pub(super) async fn is_level_held(config: &Config) -> bool {
     let now_s = client::time::now_s();
     let document = call::document(config).await;
-    document.is_ok_and(|cib| HOLD_FEATURE_LEVEL.is_on(Options::of(&cib, now_s).values()))
+    document.is_ok_and(|cib| is_held(&cib, now_s))
 }
 
-/// Describes the feature level, and who holds it back. Older daemons do not report it.
+/// Describes the feature level, and who holds it back.
 fn feature_level(view: &NodeView) -> Option<String> {
     let level = view.feature_level?;
     let holders = holders(view).into_iter();
@@ -110,6 +119,7 @@ pub(super) async fn as_json(path: &Path, report: &mut Report) -> Result<(), Fail
         .iter()
         .flat_map(|view| holders(view))
         .map(|(node, _)| node);
+    let is_held = seen.is_some() && is_level_held(config).await;
     let fields = json!({
         "cluster": config.cluster.name,
         "id": config.cluster.id,
@@ -120,7 +130,8 @@ pub(super) async fn as_json(path: &Path, report: &mut Report) -> Result<(), Fail
         "quorate": seen.is_some_and(|view| view.quorate),
         "feature_level": seen.and_then(|view| view.feature_level),
         "feature_level_held_back_by": held_back_by.collect::<Vec<_>>(),
-        "feature_level_is_held": seen.is_some() && is_level_held(config).await,
+        "feature_level_is_held": is_held,
+        "feature_level_problem": seen.and_then(|view| too_low(view, is_held)),
         "members": members.collect::<Vec<_>>(),
     });
     for (name, value) in fields.as_object().into_iter().flatten() {
