@@ -16,6 +16,7 @@ const CORES: &[&str] = &[
     "crmd-core",
     "dlm-core",
     "stonithd-core",
+    "replication",
 ];
 /// Crates that a core must not depend on.
 const FOREIGN: &[&str] = &[
@@ -47,6 +48,7 @@ pub(crate) fn check(tally: &mut Tally) {
     }
     for (from, to) in [
         ("process", "cib"),
+        ("replication", "cib"),
         ("tools", "commands"),
         ("commands", "tools"),
         ("systole", "sim-shell"),
