@@ -1,6 +1,8 @@
 //! What the cluster tells an agent, and how the agent answers (OCF resource agent API 1.1).
 
 use ocf_runner::OcfCode;
+use replication::Nodes;
+use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
     env,
@@ -11,8 +13,11 @@ use std::{
 /// The timeout of an operation that has none.
 const USUAL_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// How the names of the variables with the parameters begin.
+pub(crate) const PREFIX: &str = "OCF_RESKEY_";
+
 /// One call of an agent.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Call {
     /// The id of the primitive.
     pub(crate) id: String,
@@ -20,6 +25,13 @@ pub(crate) struct Call {
     pub(crate) scratch_dir: PathBuf,
     parameters: BTreeMap<String, String>,
     began: Instant,
+}
+
+/// What another process of the same resource needs to carry out a call.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Sent {
+    parameters: BTreeMap<String, String>,
+    elapsed: Duration,
 }
 
 /// Why an operation has failed.
@@ -49,10 +61,19 @@ pub(crate) fn give_reason(text: &str) {
     eprintln!("ocf-exit-reason:{}", text.replace('\n', " "));
 }
 
+/// Gives the reason for a failure, and returns the exit code.
+pub(crate) fn conclude(result: Result<OcfCode, Failure>) -> u8 {
+    let code = result.unwrap_or_else(|failure| {
+        give_reason(&failure.text);
+        failure.code
+    });
+    u8::try_from(code.number()).unwrap_or(1)
+}
+
 impl Call {
     pub(crate) fn from_environment() -> Self {
         let parameters = env::vars_os().filter_map(|(name, value)| {
-            let name = name.to_str()?.strip_prefix("OCF_RESKEY_")?.to_owned();
+            let name = name.to_str()?.strip_prefix(PREFIX)?.to_owned();
             Some((name, value.into_string().ok()?))
         });
         let instance = env::var("OCF_RESOURCE_INSTANCE").unwrap_or_default();
@@ -63,6 +84,29 @@ impl Call {
             parameters: parameters.collect(),
             began: Instant::now(),
         }
+    }
+
+    pub(crate) fn sent(&self) -> Sent {
+        Sent {
+            parameters: self.parameters.clone(),
+            elapsed: self.began.elapsed(),
+        }
+    }
+
+    /// The call for the same resource that another process has sent.
+    pub(crate) fn with(&self, sent: Sent) -> Self {
+        let now = Instant::now();
+        Self {
+            parameters: sent.parameters,
+            began: now.checked_sub(sent.elapsed).unwrap_or(now),
+            ..self.clone()
+        }
+    }
+
+    /// The variables from which a child process reads the same parameters.
+    pub(crate) fn variables(&self) -> impl Iterator<Item = (String, &String)> {
+        let all = self.parameters.iter();
+        all.map(|(name, value)| (format!("{PREFIX}{name}"), value))
     }
 
     /// Returns a parameter, unless it is missing or empty.
@@ -84,6 +128,26 @@ impl Call {
             .transpose();
         let wrong = |expected| Failure::new(OcfCode::ErrConfigured, format!("{name}: {expected}"));
         Ok(ms.map_err(wrong)?.map(Duration::from_millis))
+    }
+
+    /// The time and the operation of a notification, such as `("pre", "promote")`.
+    pub(crate) fn notification(&self) -> (&str, &str) {
+        let event = self.meta("notify_type").zip(self.meta("notify_operation"));
+        event.unwrap_or_default()
+    }
+
+    /// The nodes in one of the lists of a notification, or of an operation of a clone with notifications.
+    pub(crate) fn named(&self, list: &str) -> Nodes {
+        let nodes = self
+            .meta(&format!("notify_{list}_uname"))
+            .unwrap_or_default();
+        nodes.split_whitespace().map(str::to_owned).collect()
+    }
+
+    /// Whether this node is in that list.
+    pub(crate) fn is_named_in(&self, list: &str) -> bool {
+        self.meta("on_node")
+            .is_some_and(|me| self.named(list).contains(me))
     }
 
     pub(crate) fn is_recurring(&self) -> bool {

@@ -20,9 +20,6 @@ use std::{
     time::Duration,
 };
 
-/// The promotion score of a copy that must not be promoted. No constraint outweighs it.
-pub(crate) const NEVER: &str = "-INFINITY";
-
 /// A cluster without a quorum does not answer a change, and the agent must not keep a demotion waiting.
 const LIMIT: Duration = Duration::from_secs(2);
 
@@ -181,17 +178,6 @@ impl Cluster {
         self.remotes().contains(node)
     }
 
-    /// The note of a copy on a remote node.
-    pub(crate) fn never_promoted_here(&self) -> Advice {
-        let (service, me) = (self.service(), &self.me);
-        Advice::new(
-            format!(
-                "The copy of {service} on {me} is no spare, because a copy on a remote node is never promoted"
-            ),
-            "keep a copy on at least two members",
-        )
-    }
-
     /// The problem of a copy that does not follow the primary on this node.
     pub(crate) fn cut_off_from(&self, primary: &str) -> Advice {
         let (service, me) = (self.service(), &self.me);
@@ -208,7 +194,21 @@ impl Cluster {
         self.all_addresses().remove(node).unwrap_or_default()
     }
 
-    /// The same for every node.
+    /// The addresses at which replicas reach a node: those in the parameter `addresses`, or else those of the cluster.
+    pub(crate) fn replication_addresses(
+        &mut self,
+        parameter: Option<&str>,
+        node: &str,
+    ) -> Vec<String> {
+        let pairs = parameter.unwrap_or_default().split_whitespace();
+        let given = pairs.filter_map(|pair| pair.strip_prefix(node)?.strip_prefix('='));
+        match Vec::from_iter(given.map(str::to_owned)) {
+            none if none.is_empty() => self.addresses(node),
+            given => given,
+        }
+    }
+
+    /// The addresses at which the cluster reaches each node.
     pub(crate) fn all_addresses(&mut self) -> BTreeMap<String, Vec<String>> {
         let state = self.source.live().ok().and_then(|it| it.view().ok());
         let members = state.into_iter().flat_map(|view| view.members);

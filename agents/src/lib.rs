@@ -11,7 +11,6 @@ mod call;
 pub mod check;
 mod clients;
 mod cluster;
-pub mod data;
 pub mod hang;
 mod interfaces;
 mod listening;
@@ -22,9 +21,8 @@ mod outlook;
 pub mod postgresql;
 pub mod probe;
 mod programs;
-mod readers;
-mod record;
 pub mod redis;
+pub mod replicated;
 mod route;
 mod scratch;
 pub mod script;
@@ -55,9 +53,9 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         ["route", words @ ..] => route::run(words, &call)
             .map(|()| OcfCode::Success)
             .map_err(Failure::from),
-        ["redis", action] => redis::run(action, &call),
-        ["postgresql", action] => postgresql::run(action, &call),
-        ["mariadb", action] => mariadb::run(action, &call),
+        ["redis", action] => replicated::run::<redis::Instance>(action, &call),
+        ["postgresql", action] => replicated::run::<postgresql::Instance>(action, &call),
+        ["mariadb", action] => replicated::run::<mariadb::Instance>(action, &call),
         ["observe", kind] => observe::report(kind, &call),
         ["forget", _] => observe::forget(&call),
         _ => Err(Failure::new(
@@ -65,11 +63,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
             "only the cluster and its agents call this; to run an agent, use ocf-runner",
         )),
     };
-    let code = result.unwrap_or_else(|failure| {
-        call::give_reason(&failure.text);
-        failure.code
-    });
-    u8::try_from(code.number()).unwrap_or(1).into()
+    call::conclude(result).into()
 }
 
 #[cfg(test)]
@@ -79,9 +73,9 @@ mod tests {
     #[test]
     fn no_record_of_an_agent_counts_as_secret_for_the_name_of_its_resource() {
         let endings = [
-            record::PROPERTY,
+            replicated::RECORD,
             redis::LAST_PRIMARY,
-            postgresql::READABLE,
+            replicated::READABLE,
             check::FAILED,
             cib::routes::RECORD,
             cib::routes::SHORTAGE,

@@ -1,7 +1,8 @@
 //! Finds out whether clients can reach a server at the addresses of its service. A server binds its addresses when it starts, so one that names
 //! them cannot take clients at an address that comes later.
 
-use crate::{cluster::Cluster, scratch::now_ms, sockets::Protocol};
+use crate::{cluster::Cluster, scratch::now_ms};
+use host::sockets::Protocol;
 use ipnet::IpNet;
 use nix::{ifaddrs::getifaddrs, net::if_::InterfaceFlags, sys::socket::SockaddrStorage};
 use protocol::copies::Advice;

@@ -1,11 +1,8 @@
 //! The agent `ocf:systole:mariadb`: one primary of MariaDB, and semi-synchronous replicas that look after themselves.
 //!
-//! MariaDB acknowledges a commit when any one replica has it. So the cluster's record names two sets of replicas. The *acknowledgers*
-//! are all replicas that may acknowledge, and a replica enters that set before it connects. The *standbys* are the acknowledgers that
-//! may be promoted. While the record names a standby, every acknowledged commit is on at least one acknowledger, and a standby fetches
-//! what the other acknowledgers have before it is promoted. The primary empties the standbys before it commits alone.
-//!
-//! All decisions are pure functions in `rules`. The agent must never delete a data directory, nor change one that has another database.
+//! MariaDB acknowledges a commit when any one replica has it, so this is a driver for the engine's rules in [`replication::wait_any`].
+//! What only MariaDB has to decide is in pure functions in `rules`. The agent must never delete a data directory, nor change one that
+//! has another database.
 
 mod account;
 mod binary_log;
@@ -31,13 +28,7 @@ mod survey;
 mod transfer;
 
 pub use self::survey::{Survey, survey};
-use crate::{
-    call::{Call, Failure},
-    hang,
-};
-use instance::Instance;
-use ocf_runner::OcfCode;
-use settings::Settings;
+pub(crate) use instance::Instance;
 
 /// The agent's name in a configuration.
 pub const AGENT: &str = "ocf:systole:mariadb";
@@ -55,28 +46,4 @@ pub const USUAL_DATADIR: &str = "/var/lib/mysql";
 #[must_use]
 pub fn can_be_chosen(report: &protocol::copies::Report) -> bool {
     rules::advice::Hints::of(report).data.is_some()
-}
-
-pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
-    let done = |()| OcfCode::Success;
-    let instance = || Instance::of(call);
-    match action {
-        "start" => instance()?.start().map(done),
-        "stop" => instance::stop(call).map(done),
-        "monitor" => instance::monitor(call),
-        "promote" => instance()?.promote().map(done),
-        "demote" => instance()?.demote().map(done),
-        "notify" => instance().map(|mut it| it.notify()).map(done),
-        "reload-agent" => Ok(OcfCode::Success),
-        "validate-all" => {
-            call.time(hang::TIMEOUT)?;
-            Settings::of(call)?.validate(call).map(done)
-        }
-        new_copy::ACTION => new_copy::work(call).map(done),
-        transfer::ACTION => transfer::serve(call).map(done),
-        _ => Err(Failure::new(
-            OcfCode::ErrUnimplemented,
-            format!("there is no action '{action}'"),
-        )),
-    }
 }

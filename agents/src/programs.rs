@@ -4,7 +4,12 @@
 
 mod places;
 
-use nix::unistd::{User, geteuid, getgrouplist};
+use host::proc::Entry;
+use nix::{
+    fcntl::{FcntlArg, fcntl},
+    libc,
+    unistd::{User, geteuid, getgrouplist, setsid},
+};
 use rustix::{
     process::{Gid, Pid, Signal, Uid, kill_process},
     thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid},
@@ -13,7 +18,7 @@ use std::{
     ffi::CString,
     fs,
     io::{self, Read},
-    os::unix::fs::OpenOptionsExt as _,
+    os::unix::{fs::OpenOptionsExt as _, process::CommandExt as _},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     thread,
@@ -92,7 +97,7 @@ impl Owner {
     pub(crate) fn read(&self, file: &Path) -> io::Result<Vec<u8>> {
         self.run(|| {
             let (mut options, mut bytes) = (fs::OpenOptions::new(), Vec::new());
-            let options = options.read(true).custom_flags(nix::libc::O_NONBLOCK);
+            let options = options.read(true).custom_flags(libc::O_NONBLOCK);
             let mut open = options.open(file)?.take(cib::store::MAX_FILE_BYTES);
             open.read_to_end(&mut bytes).map(|_| bytes)
         })
@@ -173,23 +178,46 @@ pub(crate) fn signal(pid: i32, kind: Signal) {
 
 /// Whether a process has been sent SIGKILL, and is held up in the kernel. It will run none of its own code any more.
 pub(crate) fn is_doomed(pid: i32) -> bool {
-    let threads = fs::read_dir(format!("/proc/{pid}/task"))
-        .into_iter()
-        .flatten()
-        .flatten();
-    let mut statuses =
-        threads.filter_map(|thread| fs::read_to_string(thread.path().join("status")).ok());
-    statuses.any(|status| {
-        let field = |name: &str| {
-            status
-                .lines()
-                .find_map(|line| line.strip_prefix(name))
-                .unwrap_or_default()
-                .trim()
-        };
-        let pending = u64::from_str_radix(field("SigPnd:"), 16).unwrap_or(0);
-        field("State:").starts_with('D') && pending >> (Signal::KILL.as_raw() - 1) & 1 == 1
-    })
+    Entry::of(pid).is_doomed()
+}
+
+/// Has a command for this executable run an action of an agent in the background, as the leader of a process group.
+pub(crate) fn in_background<'c>(
+    command: &'c mut Command,
+    agent: &str,
+    action: &str,
+) -> &'c mut Command {
+    let command = command.arg0("systole").args(["agent", agent, action]);
+    let quiet = command.stdin(Stdio::null()).stdout(Stdio::null());
+    quiet.stderr(Stdio::null()).process_group(0)
+}
+
+/// Has a command start a server in a session of its own. In its parent's session, a suspended server would get SIGHUP and SIGCONT when
+/// that parent ends.
+pub(crate) fn in_own_session(command: &mut Command) -> &mut Command {
+    // SAFETY: setsid(2) is async-signal-safe, and the closure allocates nothing.
+    #[allow(unsafe_code)]
+    unsafe {
+        command.pre_exec(|| Ok(setsid().map(drop)?))
+    }
+}
+
+/// An exclusive lock of fcntl(2) on a whole file.
+pub(crate) fn whole_file_lock() -> libc::flock {
+    libc::flock {
+        l_type: libc::F_WRLCK as _,
+        l_whence: libc::SEEK_SET as _,
+        l_start: 0,
+        l_len: 0,
+        l_pid: 0,
+    }
+}
+
+/// The other process that has a lock of fcntl(2) on a file.
+pub(crate) fn lock_holder(file: &fs::File) -> Option<i32> {
+    let mut lock = whole_file_lock();
+    fcntl(file, FcntlArg::F_GETLK(&mut lock)).ok()?;
+    (lock.l_pid > 0).then_some(lock.l_pid)
 }
 
 /// Joins the lines of a message.

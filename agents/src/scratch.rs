@@ -4,13 +4,13 @@ use crate::{
     call::Call,
     programs::{self, MOMENT},
 };
+use host::file::Options;
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     fs,
     io::{self, Write as _},
     ops::{Deref, DerefMut},
-    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     thread,
 };
@@ -134,14 +134,9 @@ pub(crate) fn read<T: DeserializeOwned + Default>(file: &Path) -> T {
 
 /// Only root can read the file, because it may hold a password.
 pub(crate) fn write(file: &Path, value: &impl Serialize) -> Result<(), String> {
-    let mut new = file.as_os_str().to_owned();
-    new.push(".new");
-    let write = || {
-        let mut options = fs::OpenOptions::new();
-        let options = options.write(true).create(true).truncate(true).mode(0o600);
-        options.open(&new)?.write_all(&serde_json::to_vec(value)?)?;
-        fs::rename(&new, file)
-    };
+    let draft = file.with_added_extension("new");
+    let options = Options::unsynced(0o600).draft(draft.file_name().unwrap_or_default());
+    let write = || host::file::replace(file, &*serde_json::to_vec(value)?, options).map(drop);
     write().map_err(|error| format!("cannot write {}: {error}", file.display()))
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The number of retries so far is the value of the nodes' attribute [`super::FAILED`], because the service moves between them.
 
-use crate::data::{Data, data};
+use cib::data::Keeps;
 use scheduler::view::{Kind, ResourceIndex, View};
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ pub(super) fn moves_data(view: &View, server: ResourceIndex) -> bool {
     }
     let parts = moved.into_iter().flat_map(|top| view.primitives(top));
     let mut parts = parts.filter_map(|at| view.resources.get(at));
-    parts.any(|it| it.in_promotable || data(&it.agent) == Data::Assumed)
+    parts.any(|it| it.in_promotable || Keeps::of(&it.agent) == Keeps::Data)
 }
 
 #[cfg(test)]

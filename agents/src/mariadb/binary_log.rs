@@ -1,7 +1,9 @@
 //! Checks that the primary's binary log has all writes, because equal positions prove nothing otherwise.
 
 use super::{instance::Instance, rules::succession, server};
-use crate::{programs::in_seconds, record::Record};
+use crate::programs::in_seconds;
+use crate::replicated::Shell as _;
+use replication::{Record, Step};
 
 /// A statement that changes nothing, and that every copy logs.
 const NOTHING: &str = "DROP TABLE IF EXISTS mysql.systole_mark";
@@ -9,7 +11,7 @@ const NOTHING: &str = "DROP TABLE IF EXISTS mysql.systole_mark";
 /// The columns of `SHOW MASTER STATUS` that are named like the options which filter the log.
 const FILTERS: [&str; 2] = ["Binlog_Do_DB", "Binlog_Ignore_DB"];
 
-impl Instance<'_> {
+impl Instance {
     /// If somebody has reset the log, records a new lineage with a new `server_id`, so that every replica is replaced. Returns that id.
     pub(super) fn disown_reset_log(&mut self, record: &Record) -> Result<Option<u32>, String> {
         if !succession::is_reset(record, &self.facts()?.history) {
@@ -38,9 +40,10 @@ impl Instance<'_> {
         };
         let marked = Record {
             mark,
-            ..record.with_standbys(record.standbys.clone())
+            ..record.next()
         };
-        self.write(&marked).map(|()| marked)
+        self.take_steps(Step::record(marked.clone()))
+            .map(|_| marked)
     }
 
     /// Asks the primary for its filters, unless they are known. They cannot change while it runs.

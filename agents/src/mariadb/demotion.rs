@@ -1,17 +1,19 @@
 //! Ends the writes on the primary, so that a successor has all of them.
 
+use replication::wait_any;
+
 use super::{
     account,
     facts::Counters,
     instance::{Found, Instance},
-    new_copy, peers,
+    peers,
     replica::Occasion,
 };
 use crate::{
     call::Failure,
     hang,
     programs::{self, in_seconds},
-    record::Record,
+    replicated::{Shell as _, worker},
 };
 use std::time::Duration;
 
@@ -20,8 +22,8 @@ const ANSWER_S: u64 = 3;
 /// How long a demotion waits for a standby to receive the last writes.
 const HANDOVER: Duration = Duration::from_millis(1_500);
 
-impl Instance<'_> {
-    pub(super) fn demote(&mut self) -> Result<(), Failure> {
+impl Instance {
+    pub(super) fn step_down(&mut self) -> Result<(), Failure> {
         self.end_writes()?;
         if self.has_ended() {
             self.state.has_crashed = true;
@@ -38,7 +40,7 @@ impl Instance<'_> {
     /// Leaves no primary on this node. A server that cannot be made read-only in good order is killed, because a clean shutdown would
     /// finish the commits that wait for a replica, and the copy would diverge.
     pub(super) fn end_writes(&mut self) -> Result<(), String> {
-        new_copy::cancel(&mut self.state.sender);
+        worker::cancel(self.state.sender.take());
         let Some(server) = self.server() else {
             return Ok(());
         };
@@ -131,15 +133,8 @@ impl Instance<'_> {
         if self.disown_reset_log(&record)?.is_some() {
             return Ok(());
         }
-        let confirmed = peers::reaching(&self.peers(&record.standbys)?, &position, HANDOVER);
-        if confirmed.is_empty() {
-            return Ok(());
-        }
-        self.write(&Record {
-            gtid: position.to_string(),
-            is_sealed: true,
-            ..record.with_standbys(record.standbys.clone())
-        })
+        let survey = peers::survey(&self.peers(&record.standbys)?, position, HANDOVER);
+        self.take_steps(wait_any::seal(&record, &survey)).map(drop)
     }
 }
 

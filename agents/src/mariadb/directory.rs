@@ -1,11 +1,12 @@
 //! The data directory, and the notes that the agent keeps in it.
 
 use super::{options::Options, settings::Settings};
-use crate::{record::Record, selinux};
+use crate::selinux;
+use replication::Record;
 use serde::{Deserialize, Serialize};
 use std::{
     fs,
-    io::{self, Read as _, Seek as _, SeekFrom, Write as _},
+    io::{self, Read as _, Seek as _, SeekFrom},
     os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, lchown},
     path::{Path, PathBuf},
 };
@@ -126,16 +127,11 @@ impl<'s> Directory<'s> {
         if old.as_ref() == Some(&notes) {
             return Ok(());
         }
-        let (file, new) = (self.path.join(NOTES), self.path.join("systole.new"));
-        let write = || {
-            let mut options = fs::OpenOptions::new();
-            let options = options.write(true).create(true).truncate(true);
-            let mut open = options.mode(0o600).open(&new)?;
-            open.write_all(&serde_json::to_vec(&notes)?)?;
-            open.sync_all()?;
-            fs::rename(&new, &file)?;
-            fs::File::open(self.path)?.sync_all()
-        };
+        let (file, options) = (
+            self.path.join(NOTES),
+            host::file::Options::synced(0o600).draft("systole.new"),
+        );
+        let write = || host::file::replace(&file, &*serde_json::to_vec(&notes)?, options).map(drop);
         self.settings
             .owner
             .run(write)

@@ -4,36 +4,32 @@
 use super::{
     account,
     directory::{Directory, NEW_COPY},
+    instance::Instance,
     options::Options,
     server::{self, Server},
     settings::{BACKUP, Settings, UNPACK, option},
     sql::Session,
-    state::{Setback, State},
+    state::State,
     transfer::{self, Download},
 };
 use crate::{
     call::{Call, Failure},
-    programs::{self, in_seconds},
-    record::Record,
+    programs::in_seconds,
+    replicated::worker,
     scratch::{self, Locked, now_ms},
 };
-use process::remains::Process;
-use protocol::copies::{self, Report};
-use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
+use protocol::copies::Report;
+use replication::{Record, new_copy::Outcome};
 use serde::{Deserialize, Serialize};
 use std::{
     io::Write as _,
-    os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Stdio,
 };
 
 /// The agent's action that does the work.
 pub(super) const ACTION: &str = "fetch-copy";
 
-/// The pause after a failed attempt. It doubles each time, because every attempt makes the primary read all its data.
-const FIRST_PAUSE_MS: u64 = 3_000;
-const LONGEST_PAUSE_MS: u64 = 600_000;
 /// A new copy must leave this much room, for the logs that its server writes.
 const SPARE_BYTES: u64 = 256 << 20;
 /// The time for a step whose duration depends on the size of the database.
@@ -68,42 +64,9 @@ pub(super) fn begin(
         ..Job::default()
     };
     scratch::write(&job_file(call), &job)?;
-    state.fetcher = Some(spawn(ACTION)?);
+    state.fetcher = Some(worker::spawn::<Instance>(call, ACTION)?);
     state.save()?;
-    Ok(report(&job))
-}
-
-/// Runs an action of the agent in the background, as the leader of a process group.
-pub(super) fn spawn(action: &str) -> Result<Process, String> {
-    let mut worker = Command::new("/proc/self/exe");
-    worker.arg0("systole").args(["agent", "mariadb", action]);
-    worker
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null());
-    // With the mark, the worker would be taken for a part of the operation that has started it.
-    let child = worker
-        .env_remove(process::MARK_VARIABLE)
-        .process_group(0)
-        .spawn();
-    let child = child.map_err(|error| format!("cannot start the action {action}: {error}"))?;
-    Process::with_id(child.id().cast_signed())
-        .ok_or_else(|| format!("the action {action} has ended at once"))
-}
-
-/// Ends a worker and what it has started.
-pub(super) fn cancel(worker: &mut Option<Process>) {
-    let Some(worker) = worker.take() else {
-        return;
-    };
-    let is_reused = Process::with_id(worker.id()).is_some_and(|now| now != worker);
-    if let Some(group) = Pid::from_raw(worker.id()).filter(|_| !is_reused) {
-        // The group may be gone.
-        let _ = kill_process_group(group, Signal::KILL);
-        programs::wait(in_seconds(1), || {
-            !worker.is_alive() || test_kill_process_group(group).is_err()
-        });
-    }
+    Ok(worker::copying(Some(job.percent)))
 }
 
 /// Returns the report on a copy that is being fetched, and notes the outcome of one that has ended. `record` is the record of the
@@ -114,47 +77,24 @@ pub(super) fn progress(call: &Call, state: &mut State, record: Option<&Record>) 
     let source = job.record.parse::<Record>().unwrap_or_default();
     let is_from_primary = record.is_some_and(|it| it.history == source.history);
     if is_alive && is_from_primary {
-        return Some(report(&job));
+        return Some(worker::copying(Some(job.percent)));
     }
-    cancel(&mut state.fetcher);
+    worker::cancel(state.fetcher.take());
     state.cannot_truncate = false;
-    state.unproven_copies += u32::from(job.outcome == Some(Ok(())));
-    let outcome = job
-        .outcome
-        .unwrap_or_else(|| Err("the copying was interrupted".to_owned()));
-    state.setback = outcome
-        .err()
-        .filter(|_| is_from_primary)
-        .map(|text| Setback {
-            text,
-            count: state.setback.as_ref().map_or(0, |last| last.count + 1),
-            at_ms: now_ms(),
-        });
+    let outcome = match job.outcome {
+        Some(Ok(())) => Outcome::Replaced,
+        _ if !is_from_primary => Outcome::Abandoned,
+        Some(Err(text)) => Outcome::Failed(text),
+        None => Outcome::Failed("the copying was interrupted".to_owned()),
+    };
+    state.attempts.note_end(outcome, now_ms());
     None
-}
-
-fn report(job: &Job) -> Report {
-    let mut report = Report::of(copies::State::Copying);
-    report.percent = Some(job.percent);
-    report
-}
-
-/// Whether so many new copies in a row could not follow the primary that a person has to look. Each one sets a whole database aside.
-pub(super) fn is_futile(state: &State) -> bool {
-    state.unproven_copies >= 3
-}
-
-/// Returns why the last attempt has failed, until it is time for the next.
-pub(super) fn setback(state: &State) -> Option<String> {
-    let last = state.setback.as_ref()?;
-    let pause_ms = LONGEST_PAUSE_MS.min(FIRST_PAUSE_MS << last.count.min(10));
-    (now_ms() < last.at_ms + pause_ms).then(|| last.text.clone())
 }
 
 /// The worker. It does nothing unless the operation that has started it has also recorded it.
 pub(super) fn work(call: &Call) -> Result<(), Failure> {
     let recorded = Locked::<State>::take(call)?.fetcher;
-    if recorded.is_none_or(|it| it.id().cast_unsigned() != std::process::id()) {
+    if !recorded.is_some_and(worker::is_caller) {
         return Ok(());
     }
     let (settings, file) = (Settings::of(call)?, job_file(call));

@@ -8,10 +8,9 @@ use super::{
     rules::{advice::Hints, gtid::Position, prepared::Xids},
     sql::Session,
 };
-use crate::{
-    programs::{MOMENT, Mishap},
-    record::Nodes,
-};
+use crate::programs::{MOMENT, Mishap};
+use crate::replicated::Shell as _;
+use replication::{Nodes, Position as _, wait_any::Survey};
 use std::{
     collections::BTreeMap,
     thread,
@@ -94,30 +93,30 @@ pub(super) fn ask_all(
     })
 }
 
-/// The nodes whose servers receive all transactions up to this position in time.
-pub(super) fn reaching(
+/// Waits until these servers have received all transactions up to the barrier, or the time is over. Returns how far they are then.
+pub(super) fn survey(
     peers: &BTreeMap<String, Peer>,
-    position: &Position,
+    barrier: Position,
     patience: Duration,
-) -> Nodes {
-    let has_reached = |facts: &Facts| facts.received().is_some_and(|it| it.covers(position));
-    let mut answers = ask_all(peers, patience, has_reached);
-    answers.retain(|_, answer| has_reached(&answer.facts));
-    answers.into_keys().collect()
+) -> Survey<Position> {
+    let has_reached = |facts: &Facts| facts.received().is_some_and(|it| it.covers(&barrier));
+    let received = received(&ask_all(peers, patience, has_reached));
+    Survey { barrier, received }
 }
 
-impl Instance<'_> {
+/// The positions of the servers that know theirs.
+pub(super) fn received(answers: &BTreeMap<String, Answer>) -> BTreeMap<String, Position> {
+    let known = |(node, it): (&String, &Answer)| Some((node.clone(), it.facts.received()?.clone()));
+    answers.iter().filter_map(known).collect()
+}
+
+impl Instance {
     /// The server of a node, if it listens on this port.
     pub(super) fn peer(&mut self, node: &str, port: u16) -> Result<Peer, String> {
-        let given = self.call.parameter("addresses").unwrap_or_default();
-        let given = given
-            .split_whitespace()
-            .filter_map(|pair| pair.split_once('='));
-        let given = given.filter(|(name, _)| *name == node);
-        let mut hosts = Vec::from_iter(given.map(|(_, host)| host.to_owned()));
-        if hosts.is_empty() {
-            hosts = self.cluster()?.addresses(node);
-        }
+        let given = self.call.parameter("addresses").map(str::to_owned);
+        let hosts = self
+            .cluster()?
+            .replication_addresses(given.as_deref(), node);
         let password = self.settings.password.clone();
         Ok(Peer {
             hosts,

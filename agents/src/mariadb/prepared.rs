@@ -7,9 +7,9 @@ use super::{
 };
 use crate::{
     programs::{Mishap, in_seconds},
-    record::Record,
     scratch::now_ms,
 };
+use replication::Record;
 use std::time::{Duration, Instant};
 
 pub(super) fn list(session: &mut Session, until: Instant) -> Result<Xids, Mishap> {
@@ -17,7 +17,7 @@ pub(super) fn list(session: &mut Session, until: Instant) -> Result<Xids, Mishap
     Ok(rows.iter().map(|it| it.text("data").to_owned()).collect())
 }
 
-impl Instance<'_> {
+impl Instance {
     /// Whether this run of the server has been found to agree with the record's primary.
     pub(super) fn agrees_on_prepared(&self, record: &Record) -> bool {
         let compared = self.state.run.prepared.as_ref();

@@ -1,45 +1,47 @@
 //! Keeps the primary's wait for replicas and the cluster's record in step.
 
+use replication::{
+    Nodes, Position as _, Record, Score,
+    wait_any::{self, Next, Observation, Survey},
+};
+
 use super::{
     account, events,
     facts::{Counters, Facts},
     instance::Instance,
-    new_copy, peers,
+    peers,
     rules::{
-        acknowledgers::{self, LARGEST_BACKLOG, Look, Step, Wait},
+        acknowledgers::{LARGEST_BACKLOG, Wait},
         advice::Hints,
+        gtid::Position,
     },
     server::DURABILITY,
     state::Leading,
     transfer,
 };
 use crate::{
-    cluster::NEVER,
     programs::in_seconds,
-    record::{Nodes, Record, wall_ms},
+    replicated::{Shell as _, wall_ms, worker},
     scratch::now_ms,
 };
 use protocol::copies::{Advice, Report, State};
 use std::{collections::BTreeMap, time::Duration};
 
-const SCORE: &str = "1000";
 /// How long a monitor waits for a replica. The next monitor asks again.
 const PATIENCE: Duration = Duration::from_millis(500);
 /// A replica reports before it enters the record. This is ample time for its report to arrive.
 const ABSENT_MS: u64 = 1_500;
-/// How often the record follows the position of a busy database. Each time is a change of the configuration.
-const ADVANCE_MS: u64 = 600_000;
 /// One operation takes at most so many steps: it distrusts, removes, requires and confirms.
 const MOST_STEPS: usize = 4;
 
-impl Instance<'_> {
+impl Instance {
     /// Sees to a running primary.
     pub(super) fn lead(&mut self, facts: &Facts) -> Result<(), String> {
         let Some(mut record) = self.own_record(facts)? else {
-            return self.publish(NEVER, Report::of(State::Primary), Hints::default());
+            return self.publish(Score::Never, Report::of(State::Primary), Hints::default());
         };
         if let Some(server_id) = self.disown_reset_log(&record)? {
-            self.open(server_id)?;
+            self.open_for_writes(server_id)?;
             let (facts, record) = (self.facts()?, self.record()?.unwrap_or_default());
             return self.report(&facts, &record, None);
         }
@@ -67,7 +69,7 @@ impl Instance<'_> {
         let reports = self.cluster()?.reports();
         let is_wanted = reports.values().any(|it| it.state == State::Copying);
         if is_wanted && !self.state.sender.is_some_and(|it| it.is_alive()) {
-            self.state.sender = Some(new_copy::spawn(transfer::ACTION)?);
+            self.state.sender = Some(worker::spawn::<Self>(&self.call, transfer::ACTION)?);
         }
         self.report(facts, &record, problem)
     }
@@ -119,7 +121,7 @@ impl Instance<'_> {
             ));
         }
         let departed = self.departed(record)?;
-        let look = Look {
+        let seen = Observation {
             record,
             commits_wait: counters.get("status") == 1,
             // `KILL QUERY` lets a waiting commit succeed without an acknowledgement.
@@ -129,53 +131,37 @@ impl Instance<'_> {
             is_deserted: counters.get("clients") == 0 || self.is_overdue(record, &counters)?,
             departed: &departed,
         };
-        let is_old = look.commits_wait && wall_ms() >= record.serial + ADVANCE_MS;
-        let next = match acknowledgers::next(&look).or(is_old.then_some(Step::Confirm)) {
-            None => return Ok(None),
-            Some(Step::Release) => {
-                let alone = record.with_standbys(Nodes::new());
-                self.write(&alone)?;
-                self.run(&["SET GLOBAL rpl_semi_sync_master_enabled=0"])?;
-                self.leading().wait = None;
-                return Ok(Some(alone));
-            }
-            Some(Step::Distrust) => record.with_standbys(Nodes::new()),
-            Some(Step::Remove) => {
-                let staying = self.peers(&(&record.standbys - &departed))?;
-                let confirmed = peers::reaching(&staying, &self.facts()?.position, PATIENCE);
-                acknowledgers::without(record, &departed, &confirmed)
-            }
-            Some(Step::Require) => {
-                if !self.has_near_replica(record, problem)? {
-                    return Ok(None);
-                }
-                self.run(&["SET GLOBAL rpl_semi_sync_master_enabled=1"])?;
-                return Ok(Some(record.clone()));
-            }
-            Some(Step::Confirm) if has_stranger || filter.is_some() || filters.is_none() => {
-                return Ok(None);
-            }
-            Some(Step::Confirm) => {
+        let steps = match wait_any::next(&seen, wall_ms()) {
+            Some(Next::Steps(steps)) => steps,
+            Some(Next::IfNear(steps)) if self.has_near_replica(record, problem)? => steps,
+            Some(Next::Remove(asked)) => wait_any::remove(record, &departed, &self.survey(&asked)?),
+            Some(Next::Confirm(asked))
+                if !has_stranger && filters.as_ref().is_some_and(Vec::is_empty) =>
+            {
                 // The count is older than the position, so any commit that later passes the replicas changes the count.
                 self.leading().unacknowledged = Some(counters.get("no_tx"));
-                let newcomers = &record.acknowledgers - &record.standbys;
-                let asked = if newcomers.is_empty() {
-                    &record.standbys
-                } else {
-                    &newcomers
-                };
-                let (asked, position) = (self.peers(asked)?, self.facts()?.position);
-                if newcomers.is_empty() && position.to_string() == record.gtid {
-                    return Ok(None);
-                }
-                let confirmed = peers::reaching(&asked, &position, PATIENCE);
-                match acknowledgers::with_confirmed(record, &confirmed, position.to_string()) {
-                    Some(next) => next.at(wall_ms()),
-                    None => return Ok(None),
+                let is_idle =
+                    asked == record.standbys && self.facts()?.position.to_string() == record.gtid;
+                match is_idle {
+                    true => Vec::new(),
+                    false => wait_any::confirm(record, &self.survey(&asked)?, wall_ms()),
                 }
             }
+            None | Some(Next::IfNear(_) | Next::Confirm(_)) => Vec::new(),
         };
-        self.write(&next).map(|()| Some(next))
+        if steps.is_empty() {
+            return Ok(None);
+        }
+        Ok(self.take_steps(steps)?.or_else(|| Some(record.clone())))
+    }
+
+    /// Lets these replicas catch up with the present position for a moment.
+    fn survey(&mut self, replicas: &Nodes) -> Result<Survey<Position>, String> {
+        Ok(peers::survey(
+            &self.peers(replicas)?,
+            self.facts()?.position,
+            PATIENCE,
+        ))
     }
 
     /// Undoes changes of the settings on which the promise rests. Commits may have passed the replicas meanwhile, so the standbys leave
@@ -193,15 +179,13 @@ impl Instance<'_> {
         if changed.is_empty() {
             return Ok(None);
         }
-        let alone = record.with_standbys(Nodes::new());
-        self.write(&alone)?;
         // The next steps switch the wait on again, with the restored settings.
-        self.run(&["SET GLOBAL rpl_semi_sync_master_enabled=0"])?;
+        let alone = self.take_steps(wait_any::release(record))?;
         for (name, value) in changed {
             eprintln!("somebody has changed {name}, which the agent sets back to {value}");
             self.run(&[&format!("SET GLOBAL {name}={value}")])?;
         }
-        Ok(Some(alone))
+        Ok(alone)
     }
 
     /// Whether more replicas acknowledge than are logged in with the agent's account.
@@ -223,7 +207,8 @@ impl Instance<'_> {
             match reports.get(node).map(Hints::of) {
                 None => absent.insert(node.clone()),
                 Some(hints) => {
-                    hints.departed_at == Some(record.serial) && departed.insert(node.clone())
+                    wait_any::has_departed(record, hints.departed_at)
+                        && departed.insert(node.clone())
                 }
             };
         }
@@ -341,7 +326,7 @@ impl Instance<'_> {
                 format!("bring a replica back, or wait for one that is catching up; see where they run: systole explain {service}"),
             ))
         });
-        self.publish(SCORE, report, Hints::default())
+        self.publish(Score::PRIMARY, report, Hints::default())
     }
 
     /// Notes which events are disabled. The primary's next report tells the other copies.

@@ -1,18 +1,22 @@
 //! Makes the copy on this node the primary, after it has got every acknowledged commit.
 
+use replication::{
+    Position as _, Record,
+    wait_any::{self, Obstacle},
+};
+
 use super::{
     directory::Content,
     events,
     facts::Facts,
     instance::{Found, Instance},
-    new_copy,
     options::Options,
     peers::{self, Answer},
     relay::Drained,
     replica::Occasion,
     rules::{
         gtid::Position,
-        succession::{self, Obstacle, Primary},
+        succession::{self, Primary},
     },
     server::{self, Server},
     state::Leading,
@@ -20,7 +24,7 @@ use super::{
 use crate::{
     call::Failure,
     programs::{MOMENT, in_seconds},
-    record::{Record, wall_ms},
+    replicated::{Shell as _, wall_ms, worker},
     scratch::now_ms,
 };
 use std::{
@@ -39,9 +43,10 @@ pub(super) struct Need {
     source: Option<Answer>,
 }
 
-impl Instance<'_> {
-    pub(super) fn promote(&mut self) -> Result<(), Failure> {
-        if let Err(text) = self.take_over() {
+impl Instance {
+    pub(super) fn take_over(&mut self) -> Result<(), Failure> {
+        self.is_promotion = true;
+        if let Err(text) = self.become_primary() {
             if !self.is_primary() {
                 // Otherwise this copy might keep the best score, and no other would be tried.
                 self.state.failed_promotion = Some((text.clone(), now_ms()));
@@ -56,13 +61,8 @@ impl Instance<'_> {
         Ok(())
     }
 
-    fn take_over(&mut self) -> Result<(), String> {
+    fn become_primary(&mut self) -> Result<(), String> {
         let me = self.me()?;
-        if self.is_on_remote_node()? {
-            return Err(format!(
-                "{me} is a remote node, which cannot record a promotion"
-            ));
-        }
         let last = self.directory().notes().and_then(|it| it.record());
         let is_related = |record: &Record| {
             record.primary == me || last.iter().any(|it| succession::continues(it, record))
@@ -93,7 +93,7 @@ impl Instance<'_> {
             let record = self.record()?.unwrap_or_default();
             self.complete(&record, until)?;
             match self.claim(&record, server_id) {
-                Ok(_) => return self.open(server_id),
+                Ok(_) => return self.open_for_writes(server_id),
                 // The claim has taken effect, although its answer was lost.
                 Err(_)
                     if self
@@ -112,7 +112,7 @@ impl Instance<'_> {
             if record.primary != me {
                 return Err(server::why_ended(&self.settings));
             }
-            new_copy::cancel(&mut self.state.fetcher);
+            worker::cancel(self.state.fetcher.take());
             if record.chooses(&me) && self.directory().content()? == Content::Nothing {
                 server::install(&self.settings, until)?;
             }
@@ -142,17 +142,18 @@ impl Instance<'_> {
         &mut self,
         record: &Record,
         own: &Position,
-    ) -> Result<Result<Need, Obstacle>, String> {
+    ) -> Result<Result<Need, Obstacle<Position>>, String> {
         let me = self.me()?;
-        let asked = self.peers(&succession::to_ask(&me, record, own))?;
-        let mut answers = peers::ask_all(&asked, PATIENCE, |facts| facts.received().is_some());
-        let received =
-            |(node, it): (&String, &Answer)| Some((node.clone(), it.facts.received()?.clone()));
-        let heard = BTreeMap::from_iter(answers.iter().filter_map(received));
-        Ok(succession::due(&me, record, &heard).and_then(|due| {
-            let source =
-                succession::source(own, &due, &heard)?.and_then(|node| answers.remove(node));
-            Ok(Need { due, source })
+        let mut answers = BTreeMap::new();
+        let need = succession::need(&me, record, own, |nodes| {
+            answers = peers::ask_all(&self.peers(nodes)?, PATIENCE, |facts| {
+                facts.received().is_some()
+            });
+            Ok::<_, String>(peers::received(&answers))
+        })?;
+        Ok(need.map(|it| Need {
+            due: it.due,
+            source: it.source.and_then(|node| answers.remove(&node)),
         }))
     }
 
@@ -215,14 +216,14 @@ impl Instance<'_> {
             history: facts.history,
             has_unlogged_changes: notes.has_filtered || self.directory().has_had_other_server()?,
         };
-        let record = succession::claim(&self.me()?, old, new).at(wall_ms());
-        self.write(&record)?;
+        let record = succession::claim(&self.me()?, old, &new, wall_ms());
+        self.take_steps(wait_any::before_promotion(record.clone()))?;
         self.directory().note(|it| it.has_filtered = false)?;
         self.directory().forget_other_servers().map(|()| record)
     }
 
     /// Lets clients write.
-    pub(super) fn open(&mut self, server_id: u32) -> Result<(), String> {
+    pub(super) fn open_for_writes(&mut self, server_id: u32) -> Result<(), String> {
         self.directory().note(|it| it.divergence = None)?;
         self.state.run.leading = Some(Leading::default());
         self.state.save()?;
@@ -252,7 +253,7 @@ impl Instance<'_> {
     }
 }
 
-fn explain(me: &str, obstacle: &Obstacle) -> String {
+fn explain(me: &str, obstacle: &Obstacle<Position>) -> String {
     match obstacle {
         Obstacle::NotCurrent => {
             format!("the copy on {me} is not known to hold every acknowledged commit")

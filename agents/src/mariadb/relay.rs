@@ -13,6 +13,7 @@ use super::{
     sql::literal,
 };
 use crate::programs::{self, MOMENT, Mishap, in_seconds};
+use replication::Position as _;
 use std::{thread, time::Instant};
 
 /// What has become of the relay log.
@@ -29,7 +30,7 @@ pub(super) const OWN_WRITES: &str = "somebody has written to this copy while it 
 pub(super) const RESET_LOG: &str = "somebody has reset the binary log of this copy";
 pub(super) const SKIPPED_WRITES: &str = "somebody has made this copy skip writes of the primary";
 
-impl Instance<'_> {
+impl Instance {
     /// Ends the connection to the source, and has the relay log applied, as far as that gets by this time.
     pub(super) fn drain(&mut self, until: Instant) -> Result<Drained, String> {
         loop {

@@ -1,5 +1,12 @@
 //! Runs the copy on this node as a replica of the record's primary, and has it replaced if it cannot follow.
 
+use replication::{
+    Position as _, Record, Score,
+    new_copy::Obstacle,
+    score::{Candidate, Replay},
+    wait_any,
+};
+
 use super::{
     directory::{Content, Notes},
     facts::{Counters, Facts},
@@ -15,9 +22,8 @@ use super::{
     state::Connection,
 };
 use crate::{
-    cluster::NEVER,
     programs::{self, MOMENT, in_seconds},
-    record::{Nodes, Record},
+    replicated::{Shell as _, remedy_for},
     scratch::now_ms,
 };
 use protocol::copies::{Advice, Report, State};
@@ -26,12 +32,6 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
-
-/// The promotion scores. The last primary has the most of the log, but after a crash a standby is ready sooner.
-const LAST_PRIMARY: &str = "200";
-const STANDBY: &str = "100";
-const LAGGING: &str = "80";
-const AFTER_CRASH: &str = "50";
 
 /// A standby with more of its relay log to apply is promoted only if no other standby is there.
 const LAGGING_BYTES: u64 = 16 << 20;
@@ -71,7 +71,7 @@ enum Kinship {
     Foreign,
 }
 
-impl Instance<'_> {
+impl Instance {
     /// Sees to an instance that is not a primary.
     pub(super) fn follow(&mut self, mut found: Found, occasion: Occasion) -> Result<(), String> {
         let (me, mut record) = (self.me()?, self.record()?);
@@ -85,11 +85,11 @@ impl Instance<'_> {
             has_primary = self.is_served(record.as_ref())?;
         }
         if let Some(report) = new_copy::progress(
-            self.call,
+            &self.call,
             &mut self.state,
             record.as_ref().filter(|_| has_primary),
         ) {
-            return self.publish(NEVER, report, Hints::default());
+            return self.publish(Score::Never, report, Hints::default());
         }
         // A probe and a monitor in maintenance only report.
         let is_probe = occasion == Occasion::Monitor && !self.call.is_recurring();
@@ -126,7 +126,7 @@ impl Instance<'_> {
         let is_usable = facts.is_some() && matches!(self.kinship(&record)?, Kinship::Related(_));
         let score = match record.standbys.contains(&me) && is_usable {
             true => self.standby_score(report.lag_bytes.unwrap_or(0)),
-            false => NEVER,
+            false => Score::Never,
         };
         let hints = self.departure(&record)?;
         self.publish(score, report, hints)
@@ -242,7 +242,8 @@ impl Instance<'_> {
                 (false, false) => State::CatchingUp,
             };
             if state != State::CatchingUp {
-                (self.state.has_crashed, self.state.unproven_copies) = (false, 0);
+                self.state.has_crashed = false;
+                self.state.attempts.note_following();
             }
             let mut report = Report::of(state).with_lag(link.map_or(0, |it| it.unapplied_bytes));
             if state != State::CatchingUp && link.is_some_and(|it| it.delay_s >= STALE_S) {
@@ -405,26 +406,24 @@ impl Instance<'_> {
         }))
     }
 
-    /// Notes the connection that is about to be made. A replica that will acknowledge enters the record first. It writes the record even
-    /// if it is named there, because the primary may be about to remove it.
+    /// Notes the connection that is about to be made. A replica that will acknowledge enters the record first.
     fn announce_connection(&mut self, judged: &Record, acknowledges: bool) -> Result<(), String> {
         let (me, until) = (self.me()?, in_seconds(1));
         if !self.cluster()?.reports().contains_key(&me) {
-            self.publish(NEVER, Report::of(State::CatchingUp), Hints::default())?;
+            self.publish(
+                Score::Never,
+                Report::of(State::CatchingUp),
+                Hints::default(),
+            )?;
         }
-        while let (true, Some(record)) = (acknowledges, self.record()?) {
-            if record.history != judged.history {
-                return Err("the primary has changed".to_owned());
-            }
-            let entered = Record {
-                acknowledgers: &record.acknowledgers | &Nodes::from([me.clone()]),
-                ..record.with_standbys(record.standbys.clone())
-            };
-            match self.write(&entered) {
-                Ok(()) => break,
-                Err(text) if Instant::now() >= until => return Err(text),
-                Err(_) => thread::sleep(MOMENT),
-            }
+        if acknowledges {
+            self.take_steps_anew(until, |it| {
+                let now = it.record()?.filter(|it| it.history == judged.history);
+                Ok(wait_any::before_acknowledging(
+                    &me,
+                    &now.ok_or("the primary has changed")?,
+                ))
+            })?;
         }
         self.state.run.connection = Some(Connection {
             primary: judged.history.clone(),
@@ -468,7 +467,7 @@ impl Instance<'_> {
                 return Ok(());
             }
             let hints = self.departure(&record)?;
-            self.publish(NEVER, Report::of(State::Disconnected), hints)?;
+            self.publish(Score::Never, Report::of(State::Disconnected), hints)?;
             thread::sleep(10 * MOMENT);
             self.cluster()?.refresh()?;
         }
@@ -484,28 +483,17 @@ impl Instance<'_> {
 
     /// Begins to fetch a new copy, once the record no longer counts on the present one.
     fn replace(&mut self, record: &Record, may_begin: bool) -> Result<Report, String> {
-        if let Some(text) = new_copy::setback(&self.state) {
-            let service = self.cluster()?.service();
-            let next = format!(
-                "correct that; it is tried again, at once after: systole service cleanup {service}"
-            );
-            return self.disconnected(record, &format!("it gets no new copy: {text}"), Some(next));
-        }
-        if new_copy::is_futile(&self.state) {
-            let why = self
-                .directory()
-                .notes()
-                .and_then(|it| it.divergence)
-                .unwrap_or_default();
-            let next = format!(
-                "correct that, and let the node fetch another copy: systole service cleanup {}",
-                self.cluster()?.service()
-            );
-            return self.disconnected(
-                record,
-                &format!("several new copies in a row could not follow: {why}"),
-                Some(next),
-            );
+        if let Some(obstacle) = self.state.attempts.obstacle(now_ms()) {
+            let divergence = self.directory().notes().and_then(|it| it.divergence);
+            let why = match &obstacle {
+                Obstacle::Pause(text) => format!("it gets no new copy: {text}"),
+                Obstacle::GivenUp => format!(
+                    "several new copies in a row could not follow: {}",
+                    divergence.unwrap_or_default()
+                ),
+            };
+            let next = remedy_for(&obstacle, &self.cluster()?.service());
+            return self.disconnected(record, &why, Some(next));
         }
         if !may_begin {
             return Ok(Report::of(State::Disconnected));
@@ -518,11 +506,11 @@ impl Instance<'_> {
                 server.kill(in_seconds(START_S))?;
             }
         }
-        if record.acknowledgers.contains(&self.me()?) {
+        if !wait_any::may_get_new_copy(&self.me()?, record) {
             return Ok(Report::of(State::Disconnected));
         }
         match self.ask_primary(record)? {
-            Ok(primary) => new_copy::begin(self.call, &mut self.state, &primary.host, record),
+            Ok(primary) => new_copy::begin(&self.call, &mut self.state, &primary.host, record),
             Err(why) => {
                 let next = format!(
                     "let this node reach port {} on {}; it then gets a copy by itself",
@@ -555,13 +543,19 @@ impl Instance<'_> {
         )))
     }
 
-    fn standby_score(&self, unapplied_bytes: u64) -> &'static str {
-        match (self.recent_failure(), unapplied_bytes >= LAGGING_BYTES) {
-            (Some(_), _) => NEVER,
-            _ if self.directory().is_full() => NEVER,
-            (None, true) => LAGGING,
-            (None, false) => STANDBY,
+    fn standby_score(&self, unapplied_bytes: u64) -> Score {
+        if self.recent_failure().is_some() || self.directory().is_full() {
+            return Score::Never;
         }
+        // A score that followed a draining relay log more closely would make the cluster decide anew all through a failover.
+        let replay = match unapplied_bytes >= LAGGING_BYTES {
+            true => Replay::Moving(LAGGING_BYTES),
+            false => Replay::Done,
+        };
+        Score::of(Candidate {
+            replay,
+            ..Candidate::default()
+        })
     }
 
     /// Why the last promotion of this copy has failed, if that was a moment ago.
@@ -600,18 +594,21 @@ impl Instance<'_> {
         };
         let record_of_copy = record.filter(|it| it.chooses(&me) || it.holds(&me) && is_related(it));
         let score = match (record_of_copy, received) {
-            _ if self.recent_failure().is_some() => NEVER,
-            (Some(record), _) if record.primary == me && self.state.has_crashed => AFTER_CRASH,
-            (Some(record), _) if record.primary == me => LAST_PRIMARY,
+            _ if self.recent_failure().is_some() => Score::Never,
+            (Some(record), _) if record.primary == me => Score::of(Candidate {
+                was_primary: true,
+                has_crashed: self.state.has_crashed,
+                ..Candidate::default()
+            }),
             (Some(record), Some(received)) if self.need(record, received)?.is_ok() => {
                 self.standby_score(unapplied)
             }
-            _ => NEVER,
+            _ => Score::Never,
         };
         let is_getting_ready =
             record_of_copy.is_some() && self.server().is_some() && received.is_none();
         let is_remote = self.is_on_remote_node()?;
-        let is_candidate = !is_remote && (score != NEVER || is_getting_ready);
+        let is_candidate = !is_remote && (score != Score::Never || is_getting_ready);
         let last = notes.as_ref().and_then(Notes::record);
         let has_data = last.is_some() || self.directory().content()? == Content::Data;
         let own = Hints {

@@ -10,10 +10,8 @@ use crate::{
     programs::{self, Mishap, in_seconds},
     selinux,
 };
-use nix::{
-    fcntl::{FcntlArg, fcntl},
-    libc,
-};
+use host::proc::Entry;
+use nix::libc;
 use process::remains::Process;
 use ring::rand::{SystemRandom, generate};
 use rustix::process::Signal;
@@ -21,10 +19,7 @@ use std::{
     fs,
     io::{Read as _, Seek as _, SeekFrom},
     net::IpAddr,
-    os::unix::{
-        fs::{MetadataExt as _, OpenOptionsExt as _, fchown},
-        process::CommandExt as _,
-    },
+    os::unix::fs::{OpenOptionsExt as _, fchown},
     path::{Path, PathBuf},
     process::Stdio,
     time::Instant,
@@ -82,8 +77,10 @@ impl Server {
         let process = started
             .filter(|it| it.is_alive())
             .or_else(|| lock_holder(settings))?;
-        let line = fs::read(format!("/proc/{}/cmdline", process.id())).unwrap_or_default();
-        let line = String::from_utf8_lossy(&line).replace('\0', " ");
+        let line = Entry::of(process.id())
+            .text("cmdline")
+            .unwrap_or_default()
+            .replace('\0', " ");
         Some(Self {
             process,
             arguments: Options::parse(&line),
@@ -155,19 +152,11 @@ fn lock_holder(settings: &Settings) -> Option<Process> {
         let mut options = fs::OpenOptions::new();
         let options = options.read(true).custom_flags(libc::O_NONBLOCK);
         let file = options.open(settings.datadir.join("aria_log_control"))?;
-        let mut lock = libc::flock {
-            l_type: libc::F_WRLCK as _,
-            l_whence: libc::SEEK_SET as _,
-            l_start: 0,
-            l_len: 0,
-            l_pid: 0,
-        };
-        fcntl(&file, FcntlArg::F_GETLK(&mut lock))?;
-        Ok(lock.l_pid)
+        Ok(programs::lock_holder(&file))
     });
-    let pid = holder.ok().filter(|pid| *pid > 0)?;
+    let pid = holder.ok()??;
     // The server's user could have linked that file to one that another user's process locks.
-    let is_owners = fs::metadata(format!("/proc/{pid}")).ok()?.uid() == settings.owner.uid;
+    let is_owners = Entry::of(pid).owner()? == settings.owner.uid;
     Process::with_id(pid).filter(|_| is_owners)
 }
 
@@ -230,7 +219,9 @@ pub(super) fn launch(settings: &Settings, me: &str, truncates: bool) -> Result<P
         .arg("--skip-log-error")
         .stdout(Stdio::null())
         .stderr(log);
-    let child = settings.owner.spawn(command.process_group(0))?;
+    let child = settings
+        .owner
+        .spawn(programs::in_own_session(&mut command))?;
     Process::with_id(child.id().cast_signed()).ok_or_else(|| why_ended(settings))
 }
 

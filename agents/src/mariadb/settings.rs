@@ -4,9 +4,9 @@ use super::{ADOPTS, PASSWORD, directory::Directory, options::Options, rules::sup
 use crate::{
     call::{Call, Failure},
     programs::{Owner, in_seconds},
-    record::Nodes,
 };
 use ocf_runner::OcfCode;
+use replication::Nodes;
 use std::{
     env,
     ffi::OsString,

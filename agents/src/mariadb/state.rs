@@ -1,13 +1,14 @@
 //! What the agent remembers from one operation to the next, until the node boots.
 
 use super::rules::{acknowledgers::Wait, gtid::Position, prepared::Differences};
-use crate::{listening::Addresses, record::Nodes, scratch::Remembered};
+use crate::{listening::Addresses, scratch::Remembered};
 use process::remains::Process;
+use replication::{Nodes, new_copy::Attempts};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct State {
+pub(crate) struct State {
     /// The cluster has started the instance. It may still have no server, because its copy cannot run yet.
     pub(super) is_started: bool,
     /// The server that should be running.
@@ -26,9 +27,8 @@ pub(super) struct State {
     pub(super) fetcher: Option<Process>,
     /// The process by which a primary sends new copies.
     pub(super) sender: Option<Process>,
-    pub(super) setback: Option<Setback>,
-    /// How many new copies have arrived since this node's copy was last current.
-    pub(super) unproven_copies: u32,
+    #[serde(flatten)]
+    pub(super) attempts: Attempts,
     pub(super) addresses: Addresses,
 }
 
@@ -77,14 +77,6 @@ pub(super) struct Connection {
     /// What had arrived from the primary at the last look, heartbeats included, and when that last changed.
     pub(super) heard: String,
     pub(super) heard_ms: u64,
-}
-
-/// The last attempt to fetch a new copy has failed.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Setback {
-    pub(super) text: String,
-    pub(super) count: u32,
-    pub(super) at_ms: u64,
 }
 
 impl Remembered for State {

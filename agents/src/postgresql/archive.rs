@@ -7,19 +7,20 @@ use super::{
     rules::{
         archive::{self, Archiver, Attempt, Ledger, SLOT, Step, Trouble},
         copy::Copy,
-        record::Record,
     },
     server::Facts,
     state::now_ms,
 };
 use crate::programs::in_seconds;
+use crate::replicated::Shell as _;
 use protocol::copies::Advice;
+use replication::Record;
 use std::collections::BTreeMap;
 
 /// How often the standbys learn how far the archive is. Each time makes the scheduler run.
 const TELL_AGAIN_MS: u64 = 10_000;
 
-impl Instance<'_> {
+impl Instance {
     /// Sees to the primary's archive. Returns the position before which that is whole.
     pub(super) fn lead_archive(
         &mut self,

@@ -6,17 +6,17 @@ use super::{
         archive::{self, Ledger},
         copy::{self, Copy},
         overrides::Values,
-        record::Record,
         synchronous::SLOT,
     },
     settings::{Settings, beside},
 };
+use host::file::Options;
+use replication::Record;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
-    fs,
-    io::{self, Write as _},
-    os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
+    fs, io,
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -394,16 +394,11 @@ impl<'s> Directory<'s> {
 
     /// Replaces a file in one step that survives a loss of power.
     fn write(self, name: &str, bytes: &[u8]) -> Result<(), String> {
-        let (file, new) = (self.path.join(name), self.path.join("systole.new"));
-        let write = || {
-            let mut options = fs::OpenOptions::new();
-            let options = options.write(true).create(true).truncate(true);
-            let mut open = options.mode(0o600).open(&new)?;
-            open.write_all(bytes)?;
-            open.sync_all()?;
-            fs::rename(&new, &file)?;
-            fs::File::open(self.path)?.sync_all()
-        };
+        let (file, options) = (
+            self.path.join(name),
+            Options::synced(0o600).draft("systole.new"),
+        );
+        let write = || host::file::replace(&file, bytes, options).map(drop);
         let written = self.settings.owner.run(write);
         written.map_err(|error| format!("cannot write {}: {error}", file.display()))
     }

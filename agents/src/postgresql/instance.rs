@@ -1,15 +1,20 @@
 //! The operations of the agent. `primary` and `standby` have what each role does all the time.
 
+use process::remains::Process;
+use replication::{
+    Nodes, Record, Score,
+    hang::{Verdict, Wait},
+};
+
 use super::{
-    READABLE, READERS, RECORD,
     control::Control,
     directory::{self, Directory},
     leftovers, repair,
     rules::{
         advice::Hints,
         copy::Copy,
-        record::{Nodes, Record},
         replay::{Replay, Sample},
+        synchronous,
     },
     server::{self, Facts, Server},
     settings::{self, Settings},
@@ -17,11 +22,11 @@ use super::{
 };
 use crate::{
     call::{self, Call, Failure},
-    cluster::{Cluster, NEVER},
+    cluster::Cluster,
     hang::{self, Activity},
     interfaces,
     programs::{self, Mishap, Owner, in_seconds},
-    readers,
+    replicated::{self, Driver, Remarks, Shell as _, log, silence},
 };
 use ocf_runner::OcfCode;
 use protocol::copies::{self, Advice, Report};
@@ -35,14 +40,9 @@ const ADDRESS_LEAVES: Duration = Duration::from_millis(100);
 /// An address that is still there so long after a demotion is not going to leave.
 const ADDRESS_STAYS_MS: u64 = 10_000;
 
-/// How long an operation waits for a server that has already been found silent. Only its monitor waits longer.
-const SECOND_CHANCE: Duration = Duration::from_secs(1);
-/// In a promotion, a busy server has so many times the `hang_timeout` for each answer. That is about as long as in a monitor.
-const BUSY_IN_PROMOTION: u32 = 5;
-
 /// The instance on this node, for the time of one operation.
-pub(super) struct Instance<'c> {
-    pub(super) call: &'c Call,
+pub(crate) struct Instance {
+    pub(super) call: Call,
     pub(super) server: Server,
     pub(super) state: Locked,
     /// Clients are waiting for this operation to end, so it does not wait for a server that it starts.
@@ -74,43 +74,10 @@ pub(super) struct Look {
     pub(super) is_outrun: bool,
 }
 
-/// Needs nothing but the path of the data, and leaves no process, because a stop that fails gets the node fenced.
-pub(super) fn stop(call: &Call) -> Result<(), Failure> {
-    let mut state = Locked::take(call).ok();
-    if let Some(state) = &mut state {
-        repair::cancel(state);
-    }
-    match (Settings::of(call), settings::data(call)) {
-        (Ok(settings), _) => {
-            let has_failed = state.as_ref().is_some_and(|it| has_failed(call, it, false));
-            let server = Server { settings };
-            server.stop(clean_until(call, has_failed))?;
-            leftovers::discard_partial_copy(&server.settings, in_seconds(2));
-        }
-        (_, Some(data)) => {
-            let owner = Owner::named(settings::owner_name(call)).ok();
-            let owner = owner.filter(|it| settings::may_be_redirected(call, &data, it));
-            server::kill_all(&data, owner.as_ref(), call.after_percent(90))?;
-        }
-        _ => {}
-    }
-    if let Some(state) = &mut state {
-        **state = State {
-            has_crashed: state.has_crashed,
-            replay: state.replay.clone(),
-            failed_start: state.failed_start.take(),
-            ..State::default()
-        };
-    }
-    if let Err(text) = Cluster::connect(call).and_then(|mut cluster| withdraw(&mut cluster, call)) {
-        eprintln!("{text}");
-    }
-    Ok(())
-}
-
 /// Whether the server has crashed, or is silent while another copy can take its place. Its monitor may not have said so yet.
 fn has_failed(call: &Call, state: &State, is_primary: bool) -> bool {
-    state.has_crashed || state.is_silent && hang::heir(call, is_primary).is_some()
+    state.has_crashed
+        || state.is_silent && silence::judge::<Instance>(call, is_primary) == Verdict::Failed
 }
 
 /// The time that a server has for a clean shutdown. One that has failed may be hanging, and the failover waits for it.
@@ -121,34 +88,17 @@ fn clean_until(call: &Call, has_failed: bool) -> Instant {
     }
 }
 
-/// Whether the cluster has announced the stop of the instance on this node.
-fn is_stopped_here(call: &Call) -> bool {
-    let stopping = call.meta("notify_stop_uname").unwrap_or_default();
-    let mut nodes = stopping.split_whitespace();
-    nodes.any(|node| Some(node) == call.meta("on_node"))
-}
+impl Driver for Instance {
+    type State = State;
+    type Hints = Hints;
 
-fn withdraw(cluster: &mut Cluster, call: &Call) -> Result<(), String> {
-    cluster.set_score(&cluster.me.clone(), None)?;
-    cluster.set(&format!("{}{READABLE}", call.id), None)?;
-    cluster.report(None)
-}
+    const IS_SYNCHRONOUS: bool = true;
+    const NEEDS_RECORD: bool = true;
 
-pub(super) fn monitor(call: &Call) -> Result<OcfCode, Failure> {
-    match Instance::of(call) {
-        Ok(mut instance) => instance.monitor(),
-        Err(failure) if failure.code == OcfCode::ErrInstalled && !call.is_recurring() => {
-            Ok(OcfCode::NotRunning)
-        }
-        Err(failure) => Err(failure),
-    }
-}
-
-impl<'c> Instance<'c> {
-    pub(super) fn of(call: &'c Call) -> Result<Self, Failure> {
+    fn open(call: &Call) -> Result<Self, Failure> {
         let settings = Settings::of(call)?;
         Ok(Self {
-            call,
+            call: call.clone(),
             server: Server { settings },
             state: Locked::take(call)?,
             is_hurried: false,
@@ -160,8 +110,29 @@ impl<'c> Instance<'c> {
         })
     }
 
+    fn call(&self) -> &Call {
+        &self.call
+    }
+
+    fn connection(&mut self) -> &mut Option<Cluster> {
+        &mut self.cluster
+    }
+
+    fn server_process(&self) -> Option<Process> {
+        Process::with_id(self.server.postmaster()?.pid)
+    }
+
+    fn validate(call: &Call) -> Result<(), Failure> {
+        let server = Server {
+            settings: settings::validate(call)?,
+        };
+        let values = server.settings.overrides.clone();
+        let checked = values.and_then(|values| server.check_settings(&values));
+        checked.map_err(|text| Failure::new(OcfCode::ErrConfigured, text))
+    }
+
     /// A start succeeds even if the copy cannot run yet: the instance then gets a new one in the background, or says what it needs.
-    pub(super) fn start(&mut self) -> Result<(), Failure> {
+    fn start(&mut self) -> Result<(), Failure> {
         self.server.settings.check_start()?;
         self.check_last_start()?;
         self.server.check_no_doomed_process()?;
@@ -176,23 +147,53 @@ impl<'c> Instance<'c> {
         Ok(self.follow(true, Duration::ZERO)?)
     }
 
-    /// Takes over changed parameters at once, so that a command sees their effect. A monitor finds whatever goes wrong.
-    pub(super) fn reload(&mut self) {
-        let tended = self
-            .see_to_settings()
-            .and_then(|()| self.see_to_restart())
-            .and_then(|()| match self.is_primary() {
-                true => self.lead(&Nodes::new(), Duration::ZERO),
-                false if self.is_alive() => self.follow(true, Duration::ZERO),
-                false => Ok(()),
-            });
-        tended.unwrap_or_else(|text| eprintln!("{text}"));
+    /// Needs nothing but the path of the data.
+    fn stop(call: &Call) -> Result<(), Failure> {
+        let mut state = Locked::take(call).ok();
+        if let Some(state) = &mut state {
+            repair::cancel(state);
+        }
+        match (Settings::of(call), settings::data(call)) {
+            (Ok(settings), _) => {
+                let has_failed = state.as_ref().is_some_and(|it| has_failed(call, it, false));
+                let server = Server { settings };
+                server.stop(clean_until(call, has_failed))?;
+                leftovers::discard_partial_copy(&server.settings, in_seconds(2));
+            }
+            (_, Some(data)) => {
+                let owner = Owner::named(settings::owner_name(call)).ok();
+                let owner = owner.filter(|it| settings::may_be_redirected(call, &data, it));
+                server::kill_all(&data, owner.as_ref(), call.after_percent(90))?;
+            }
+            _ => {}
+        }
+        if let Some(state) = &mut state {
+            **state = State {
+                has_crashed: state.has_crashed,
+                replay: state.replay.clone(),
+                failed_start: state.failed_start.take(),
+                ..State::default()
+            };
+        }
+        log(replicated::withdraw(call));
+        Ok(())
+    }
+
+    /// A command that changes a setting is to see its effect at once.
+    fn reload(&mut self) -> Result<(), String> {
+        self.see_to_settings()?;
+        self.see_to_restart()?;
+        match self.is_primary() {
+            true => self.lead(&Nodes::new(), Duration::ZERO),
+            false if self.is_alive() => self.follow(true, Duration::ZERO),
+            false => Ok(()),
+        }
     }
 
     fn monitor(&mut self) -> Result<OcfCode, Failure> {
         if !self.call.is_recurring() {
             // A clean-up ends with a probe.
-            (self.state.setback, self.state.failed_start, self.state.gap) = (None, None, None);
+            (self.state.attempts, self.state.failed_start, self.state.gap) = Default::default();
         }
         let postmaster = self.server.postmaster();
         match (postmaster, self.state.phase) {
@@ -209,20 +210,17 @@ impl<'c> Instance<'c> {
                 return Ok(OcfCode::NotRunning);
             }
             (None, Phase::Running) => {
-                let log = self.server.settings.log.display();
+                let file = self.server.settings.log.display();
                 let full = self
                     .full_disk()
                     .map(|place| format!(", and the disk of {place} is full"));
                 call::give_reason(&format!(
-                    "PostgreSQL has ended{}; see {log}",
+                    "PostgreSQL has ended{}; see {file}",
                     full.unwrap_or_default()
                 ));
                 self.state.has_crashed = true;
-                let call = self.call;
-                let withdrawn = self.cluster().and_then(|cluster| withdraw(cluster, call));
                 // The record must be true before another copy is promoted.
-                let corrected = withdrawn.and_then(|()| self.record().map(drop));
-                corrected.unwrap_or_else(|text| eprintln!("{text}"));
+                log(replicated::withdraw(&self.call).and_then(|()| self.record().map(drop)));
                 return Ok(OcfCode::NotRunning);
             }
             (Some(postmaster), _) if postmaster.status == "stopping" => {
@@ -261,34 +259,18 @@ impl<'c> Instance<'c> {
         })
     }
 
-    /// The result for a server that does not answer. With a `hang_timeout`, it is no failure while no other copy could take its place.
-    fn silence(&mut self, text: &str) -> Failure {
-        let is_primary = self.is_primary();
-        let is_spared = self.call.parameter(hang::TIMEOUT).is_some()
-            && hang::heir(self.call, is_primary).is_none();
-        match is_spared {
-            true => hang::left_alone(text, is_primary),
-            false => self.failure(text),
-        }
+    fn promote(&mut self) -> Result<(), Failure> {
+        self.take_over()
     }
 
-    /// The failure of a server that still has processes.
-    fn failure(&mut self, text: &str) -> Failure {
-        self.state.has_crashed = true;
-        match self.is_primary() {
-            true => Failure::new(OcfCode::FailedPromoted, text),
-            false => Failure::new(OcfCode::ErrGeneric, text),
-        }
-    }
-
-    /// PostgreSQL can become a standby only by a restart. Writes end first, whatever the cluster answers.
-    pub(super) fn demote(&mut self) -> Result<(), Failure> {
-        let stays = !is_stopped_here(self.call);
+    /// PostgreSQL can become a standby only by a restart.
+    fn demote(&mut self) -> Result<(), Failure> {
+        let stays = !self.call.is_named_in("stop");
         if self.is_primary() || self.state.is_promoting {
-            let has_failed = has_failed(self.call, &self.state, true);
+            let has_failed = has_failed(&self.call, &self.state, true);
             self.state.has_crashed = has_failed;
             let last = (!stays && !has_failed).then(|| self.server.facts(in_seconds(2)));
-            self.server.stop(clean_until(self.call, has_failed))?;
+            self.server.stop(clean_until(&self.call, has_failed))?;
             (self.state.phase, self.state.is_promoting) = (Phase::Idle, false);
             if !has_failed {
                 self.state.demoted_ms = Some(now_ms());
@@ -316,16 +298,10 @@ impl<'c> Instance<'c> {
         Ok(())
     }
 
-    /// Does at once what the next monitor would do, so that commits do not wait for that.
-    pub(super) fn notify(&mut self) {
-        self.react().unwrap_or_else(|text| eprintln!("{text}"));
-    }
-
-    fn react(&mut self) -> Result<(), String> {
-        let call = self.call;
-        let event = call.meta("notify_type").zip(call.meta("notify_operation"));
+    fn notify(&mut self) -> Result<(), String> {
+        let call = self.call.clone();
         let (nobody, patience) = (Nodes::new(), Duration::from_millis(2_500));
-        match (event.unwrap_or_default(), self.is_primary()) {
+        match (call.notification(), self.is_primary()) {
             (_, true) if self.state.has_crashed => {}
             (("pre", "demote"), true) => {
                 // Its monitor has been cancelled, and the demotion has to know whether the server hangs.
@@ -333,13 +309,9 @@ impl<'c> Instance<'c> {
                 // What is written now need not be written while the service is down. It is only an attempt.
                 let _ = self.server.sql(&["checkpoint"], in_seconds(10));
             }
-            (("pre", "stop"), false) if is_stopped_here(call) => self.check_answer()?,
+            (("pre", "stop"), false) if call.is_named_in("stop") => self.check_answer()?,
             // Before the stop, a change of the record would make the cluster plan the stop again, and notify again.
-            (("post", "stop"), true) => {
-                let stopped = call.meta("notify_stop_uname").unwrap_or_default();
-                let stopped = stopped.split_whitespace().map(str::to_owned).collect();
-                self.lead(&stopped, Duration::ZERO)?;
-            }
+            (("post", "stop"), true) => self.lead(&call.named("stop"), Duration::ZERO)?,
             (("pre", "promote"), false) if self.server.postmaster().is_some() => {
                 self.show_position(call.meta("notify_promote_uname").unwrap_or_default())?;
             }
@@ -371,6 +343,101 @@ impl<'c> Instance<'c> {
         Ok(())
     }
 
+    fn work(action: &str, call: &Call) -> Option<Result<(), Failure>> {
+        (action == repair::ACTION).then(|| repair::work(call))
+    }
+
+    fn is_promoted(&self) -> bool {
+        self.is_primary()
+    }
+
+    fn remember(&mut self, record: &Record) -> Result<(), String> {
+        self.directory().remember(record)
+    }
+
+    fn remembered(&mut self) -> Result<Option<Record>, String> {
+        let (me, directory) = (self.me()?, self.directory());
+        let Some(own) = directory.remembered() else {
+            return Ok(None);
+        };
+        let has_ended = !directory.is_standby() && self.server.postmaster().is_none();
+        let required = || directory.overriding("synchronous_standby_names");
+        match has_ended
+            .then(|| synchronous::after_own_end(&own, &me, &required()))
+            .flatten()
+        {
+            Some(alone) => directory.remember(&alone).map(|()| Some(alone)),
+            None => Ok(Some(own)),
+        }
+    }
+
+    fn await_replicas(&mut self, replicas: &Nodes) -> Result<(), String> {
+        let value = synchronous::setting(replicas, self.server.settings.waits_alone);
+        self.directory()
+            .set(&[("synchronous_standby_names", Some(&value))])?;
+        self.server.reload();
+        Ok(())
+    }
+
+    fn complete_report(
+        &mut self,
+        score: Score,
+        report: &mut Report,
+        hints: &mut Hints,
+    ) -> Result<Remarks, String> {
+        let (me, service) = (self.me()?, self.cluster()?.service());
+        (hints.server, hints.is_remote) = (self.server_name()?, self.is_on_remote_node()?);
+        if let Some(place) = self
+            .full_disk()
+            .filter(|_| report.state != copies::State::Waiting)
+        {
+            let what = format!(
+                "The disk of {place} on {me} is FULL, so that copy of {service} may stop at any moment"
+            );
+            report.problem = Some(Advice::new(
+                what,
+                "make room there, but delete nothing in pg_wal",
+            ));
+        }
+        if let Some(deaf) = self.deafness(report.state) {
+            match report.state {
+                copies::State::Primary => report.problem = Some(deaf),
+                _ => self.problems.push(deaf),
+            }
+        }
+        let gravest = std::mem::take(&mut self.problems).into_iter().next();
+        report.problem = report.problem.take().or(gravest);
+        Ok(Remarks {
+            notes: std::mem::take(&mut self.notes),
+            set_aside: self.directory().set_aside(),
+            divergence: None,
+            takes_readers: self
+                .server
+                .postmaster()
+                .is_some_and(|it| it.status == "ready"),
+            is_current: score != Score::Never,
+        })
+    }
+}
+
+impl Instance {
+    /// The result for a server that does not answer. Without a `hang_timeout`, that is always a failure.
+    fn silence(&mut self, text: &str) -> Failure {
+        let is_primary = self.is_primary();
+        let verdict = match self.call.parameter(hang::TIMEOUT) {
+            Some(_) => silence::judge::<Self>(&self.call, is_primary),
+            None => Verdict::Failed,
+        };
+        self.state.has_crashed |= verdict == Verdict::Failed;
+        silence::result(verdict, text, is_primary)
+    }
+
+    /// The failure of a server that still has processes.
+    fn failure(&mut self, text: &str) -> Failure {
+        self.state.has_crashed = true;
+        silence::result(Verdict::Failed, text, self.is_primary())
+    }
+
     /// Whether a standby that started now would get the clients of the primary that it has just been.
     pub(super) fn would_get_writers(&mut self) -> bool {
         let is_recent = |ms| now_ms() < ms + ADDRESS_STAYS_MS;
@@ -392,23 +459,6 @@ impl<'c> Instance<'c> {
 
     pub(super) fn directory(&self) -> Directory<'_> {
         Directory::of(&self.server.settings)
-    }
-
-    pub(super) fn cluster(&mut self) -> Result<&mut Cluster, String> {
-        let cluster = match self.cluster.take() {
-            Some(cluster) => cluster,
-            None => Cluster::connect(self.call)?,
-        };
-        Ok(self.cluster.insert(cluster))
-    }
-
-    pub(super) fn me(&mut self) -> Result<String, String> {
-        Ok(self.cluster()?.me.clone())
-    }
-
-    pub(super) fn is_on_remote_node(&mut self) -> Result<bool, String> {
-        let cluster = self.cluster()?;
-        Ok(cluster.is_remote(&cluster.me))
     }
 
     /// The nodes whose standbys no commit waits for, because they are not promoted.
@@ -454,169 +504,26 @@ impl<'c> Instance<'c> {
             return Ok(answer.map_err(String::from));
         }
         if !self.is_primary() {
-            // The new score makes the cluster decide anew, which may cancel this operation.
-            let told = self.state.save();
-            let told = told.and_then(|()| self.cluster().and_then(hang::give_way));
-            told.unwrap_or_else(|text| eprintln!("{text}"));
+            log(self.state.save().and_then(|()| self.give_way()));
         }
         Err("PostgreSQL does not answer".to_owned())
     }
 
-    /// A server that is only busy has most of the operation's time. One whose postmaster does not even wake up for a new connection has
-    /// the `hang_timeout`.
+    /// A postmaster that does not even wake up for a new connection does nothing.
     fn facts_unless_hung(&self) -> Result<Facts, Mishap> {
-        let (began, mut until) = (Instant::now(), self.call.after_percent(85));
-        if self.state.is_silent && !self.call.is_recurring() {
-            return self.server.facts(until.min(began + SECOND_CHANCE));
-        }
-        let usual = Duration::from_secs(hang::USUAL_TIMEOUT_S);
-        let limit = self.call.time(hang::TIMEOUT).ok().flatten();
-        let Some(limit) = limit.or(self.is_promotion.then_some(usual)) else {
-            return self.server.facts(until);
+        let (hang_ms, busy_ms) = (
+            silence::given_timeout_ms(&self.call),
+            silence::busy_ms(&self.call),
+        );
+        let wait = match self.is_promotion {
+            _ if self.state.is_silent && !self.call.is_recurring() => Wait::second_chance(busy_ms),
+            true => Wait::in_promotion(hang_ms, busy_ms),
+            false => Wait::new(hang_ms, busy_ms),
         };
-        if self.is_promotion {
-            until = until.min(began + BUSY_IN_PROMOTION * limit.max(usual));
-        }
-        let within = |time| self.server.facts(until.min(began + time));
+        let question =
+            |until| Some(self.server.facts(until)).filter(|it| !matches!(it, Err(Mishap::Late)));
         let activity = || Activity::of(self.server.postmaster()?.pid);
-        let is_late = |answer: &Result<_, _>| matches!(answer, Err(Mishap::Late));
-        // The server may have begun to hang in the middle of this question, so only the next one tells.
-        let first = within(limit / 3);
-        if !is_late(&first) {
-            return first;
-        }
-        let (before, second) = (activity(), within(limit));
-        match is_late(&second) && !Activity::stands_still(before, activity()) {
-            true => self.server.facts(until),
-            false => second,
-        }
-    }
-
-    /// Returns the record. If the cluster has an older one than this copy has seen, it gets the newer one back.
-    pub(super) fn record(&mut self) -> Result<Option<Record>, String> {
-        let name = format!("{}{RECORD}", self.call.id);
-        let remembered = self.remembered()?;
-        let is_primary = self.is_primary();
-        let cluster = self.cluster()?;
-        let stored: Option<Record> = cluster.property(&name).and_then(|text| text.parse().ok());
-        if cluster.is_remote(&cluster.me) {
-            return Ok(stored);
-        }
-        let serves = |node: &str| {
-            let report = cluster.reports().remove(node);
-            report.is_some_and(|report| report.state == copies::State::Primary)
-        };
-        let own = match (stored, remembered) {
-            (Some(stored), Some(own)) if own.replaces(&stored, &cluster.me, serves) => own,
-            (Some(stored), _) => return Ok(Some(stored)),
-            // With a single node, there is no other copy that could be newer.
-            (None, own) if cluster.nodes() == [cluster.me.clone()] => {
-                Record::chosen(&cluster.me, own.as_ref(), 1)
-            }
-            (None, Some(own)) if is_primary && own.primary == cluster.me => own,
-            (None, _) => return Ok(None),
-        };
-        cluster.swap_property(&name, &own.to_string())?;
-        Ok(Some(own))
-    }
-
-    /// Returns the record that this copy has seen last, as far as it still holds.
-    fn remembered(&mut self) -> Result<Option<Record>, String> {
-        let (me, directory) = (self.me()?, self.directory());
-        let Some(own) = directory.remembered() else {
-            return Ok(None);
-        };
-        let has_ended = !directory.is_standby() && self.server.postmaster().is_none();
-        let required = || directory.overriding("synchronous_standby_names");
-        match has_ended
-            .then(|| own.after_own_end(&me, &required()))
-            .flatten()
-        {
-            Some(alone) => directory.remember(&alone).map(|()| Some(alone)),
-            None => Ok(Some(own)),
-        }
-    }
-
-    /// Replaces the record that was read last.
-    pub(super) fn write(&mut self, record: &Record) -> Result<(), String> {
-        let name = format!("{}{RECORD}", self.call.id);
-        self.cluster()?.swap_property(&name, &record.to_string())
-    }
-
-    pub(super) fn publish(
-        &mut self,
-        score: &str,
-        mut report: Report,
-        hints: &Hints,
-    ) -> Result<(), String> {
-        let (call, me, service) = (self.call, self.me()?, self.cluster()?.service());
-        let is_remote = self.is_on_remote_node()?;
-        let hints = Hints {
-            server: self.server_name()?,
-            is_remote,
-            ..hints.clone()
-        };
-        if is_remote {
-            let note = self.cluster()?.never_promoted_here();
-            self.notes.push(note);
-        }
-        if hints != Hints::default() {
-            report.for_agents = serde_json::to_value(hints).unwrap_or_default();
-        }
-        if let Some(place) = self
-            .full_disk()
-            .filter(|_| report.state != copies::State::Waiting)
-        {
-            let what = format!(
-                "The disk of {place} on {me} is FULL, so that copy of {service} may stop at any moment"
-            );
-            report.problem = Some(Advice::new(
-                what,
-                "make room there, but delete nothing in pg_wal",
-            ));
-        }
-        if let Some(deaf) = self.deafness(report.state) {
-            match report.state {
-                copies::State::Primary => report.problem = Some(deaf),
-                _ => self.problems.push(deaf),
-            }
-        }
-        let mut problems = std::mem::take(&mut self.problems).into_iter();
-        report.problem = report.problem.or(problems.next());
-        let kept = self.directory().set_aside();
-        self.notes.extend(kept.iter().max().map(|newest| {
-            let more = match kept.len() {
-                1 => String::new(),
-                count => format!(" and {} more beside it", count - 1),
-            };
-            Advice::new(
-                format!(
-                    "{me} keeps data that {service} has replaced, in {}{more}",
-                    newest.display()
-                ),
-                "delete it when you are sure that you do not need it",
-            )
-        }));
-        report.note = std::mem::take(&mut self.notes)
-            .into_iter()
-            .reduce(|one, other| {
-                Advice::new(
-                    format!("{}. {}", one.what, other.what),
-                    format!("{}; {}", one.next, other.next),
-                )
-            });
-        let has_readers = call.parameter(READERS).and_then(cib::value::boolean) == Some(true);
-        let is_open = has_readers
-            && self
-                .server
-                .postmaster()
-                .is_some_and(|it| it.status == "ready");
-        let readable = readers::score(&report, score != NEVER).filter(|_| is_open);
-        let cluster = self.cluster()?;
-        let serves = report.state == copies::State::Primary;
-        cluster.set_score(&me, Some(if is_remote && !serves { NEVER } else { score }))?;
-        cluster.set(&format!("{}{READABLE}", call.id), readable)?;
-        cluster.report(Some(&report))
+        silence::ask(wait, question, activity).unwrap_or(Err(Mishap::Late))
     }
 
     /// The problem of a server that follows or leads, and does not listen on the addresses of the service.

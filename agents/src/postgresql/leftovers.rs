@@ -8,6 +8,7 @@ use super::{
     slots::{AWAITED_SLOTS, LIMIT},
     tablespaces::{self, empty},
 };
+use crate::replicated::Shell as _;
 use std::{fs, time::Instant};
 
 /// The settings that every copy has only for the agent's sake. `wal_log_hints` is not among them: a copy that has run without it cannot
@@ -21,7 +22,7 @@ const OWN_SETTINGS: [&str; 6] = [
     AWAITED_SLOTS,
 ];
 
-impl Instance<'_> {
+impl Instance {
     /// Leaves a stopped copy to its owner, if its service is being removed.
     pub(super) fn release(&mut self) -> Result<(), String> {
         if !self.directory().was_run_by_agent() || !self.cluster()?.is_being_removed() {

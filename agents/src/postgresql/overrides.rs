@@ -10,6 +10,7 @@ use super::{
     server::Server,
 };
 use crate::programs::{MOMENT, Mishap, in_seconds};
+use crate::replicated::Shell as _;
 use protocol::copies::Advice;
 use std::{fs, thread};
 
@@ -55,7 +56,7 @@ impl Server {
     }
 }
 
-impl Instance<'_> {
+impl Instance {
     /// Sets what any server needs, because each may become a standby, or have to rewind one.
     pub(super) fn prepare_start(&mut self) -> Result<(), String> {
         let directory = self.directory();

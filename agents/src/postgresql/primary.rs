@@ -1,15 +1,16 @@
 //! Promotes the copy on this node, and keeps the primary's standbys and the record in step.
 
+use replication::{Nodes, Record, Score, Step, wait_all};
+
 use super::{
     control::Control,
     instance::{Instance, Look},
     rules::{
         advice::Hints,
         copy,
-        record::{Nodes, Record},
         replay::{self, Wait},
         slots,
-        synchronous::{self, Sender, Sight, Step},
+        synchronous::{self, Sender, Sight},
     },
     server::Facts,
     slots::AWAITED_SLOTS,
@@ -17,10 +18,9 @@ use super::{
 };
 use crate::{
     call::Failure,
-    cluster::NEVER,
-    hang::{self, Activity},
+    hang::Activity,
     programs::{MOMENT, in_seconds},
-    record::wall_ms,
+    replicated::{Driver as _, Shell as _, silence, wall_ms},
 };
 use protocol::copies::{Advice, Report, State};
 use std::{
@@ -29,37 +29,29 @@ use std::{
     time::{Duration, Instant},
 };
 
-const SCORE: &str = "1000";
 /// How long one operation waits for new standbys to confirm, before it leaves them to the next monitor.
 const CONFIRMATION: Duration = Duration::from_millis(500);
 /// A new standby is recorded at the third look at the earliest: one sees the setting in force, one sets the barrier, and one uses it.
 const LOOKS: u32 = 3;
-/// How often the record follows the position of a busy database. Each time is a change of the configuration.
-const ADVANCE_MS: u64 = 600_000;
 
 /// What an operation has learned in its earlier looks.
 #[derive(Default)]
 struct Progress {
     /// The setting that was in force at the last look, in all of the server's processes.
     settled: Option<String>,
-    /// See [`Sight::barrier`].
+    /// See [`wait_all::Observation::barrier`].
     barrier: Option<u64>,
 }
 
-impl Instance<'_> {
-    pub(super) fn promote(&mut self) -> Result<(), Failure> {
-        if self.is_on_remote_node()? {
-            self.follow(false, Duration::ZERO)?;
-            let me = self.me()?;
-            return Err(format!("{me} is a remote node, which cannot record a promotion").into());
-        }
+impl Instance {
+    pub(super) fn take_over(&mut self) -> Result<(), Failure> {
         self.directory().check_tablespaces()?;
         let resumes = self.server.postmaster().is_none();
         self.is_promotion = true;
         if resumes {
-            let (old, new, _) = self.take_record()?;
+            let (old, _) = self.take_record()?;
             self.resume()?;
-            self.keep_log_for(&old, &new.primary);
+            self.keep_log_for(&old)?;
         } else if let Err(text) = self.promote_standby() {
             // No other copy is promoted until this server is gone, so a silent one gets no time for a clean shutdown.
             self.state.has_crashed |= self.state.is_silent;
@@ -75,20 +67,24 @@ impl Instance<'_> {
         Ok(())
     }
 
-    /// Claims the record, and has the commits of the new primary wait for its standbys. Returns what [`Self::claim`] does.
-    fn take_record(&mut self) -> Result<(Record, Record, u64), String> {
-        let (old, new, due) = self.claim()?;
-        self.note_archived(&old)?;
-        self.directory().remember(&new)?;
-        let required = synchronous::setting(&new.standbys, self.server.settings.waits_alone);
-        self.server.set(&[
-            ("synchronous_standby_names", Some(&required)),
-            ("primary_conninfo", Some("")),
-            (AWAITED_SLOTS, None),
-        ])?;
+    /// Makes this node the primary of the record, if its copy is complete, and has its commits wait for its standbys. Returns the record
+    /// before that, and the position that the promotion has to reach.
+    fn take_record(&mut self) -> Result<(Record, u64), String> {
+        let (until, mut claimed) = (
+            in_seconds(10).min(self.call.after_percent(50)),
+            Default::default(),
+        );
+        self.take_steps_anew(until, |it| {
+            let (old, new, due) = it.claim()?;
+            claimed = (old, due);
+            Ok(wait_all::before_promotion(new))
+        })?;
+        self.note_archived(&claimed.0)?;
+        self.server
+            .set(&[("primary_conninfo", Some("")), (AWAITED_SLOTS, None)])?;
         self.state.is_promoting = true;
         self.state.save()?;
-        Ok((old, new, due))
+        Ok(claimed)
     }
 
     fn promote_standby(&mut self) -> Result<(), String> {
@@ -96,8 +92,8 @@ impl Instance<'_> {
             return Ok(());
         }
         self.finish_replay()?;
-        let (old, new, due) = self.take_record()?;
-        self.keep_log_for(&old, &new.primary);
+        let (old, due) = self.take_record()?;
+        self.keep_log_for(&old)?;
         let mut pg_ctl = self.server.command("pg_ctl");
         pg_ctl.args(["promote", "--no-wait", "-D"]);
         pg_ctl.arg(&self.server.settings.data);
@@ -192,69 +188,62 @@ impl Instance<'_> {
     /// Fails the promotion, and takes this copy out of the record, or out of the `old` one that it has claimed.
     fn give_up(&mut self, old: Option<&Record>, due: u64) -> Result<(), String> {
         let (me, until) = (self.me()?, in_seconds(10));
-        self.publish(NEVER, Report::of(State::Waiting), &Hints::default())?;
-        while let Some(now) = self.record()? {
-            let next = old.unwrap_or(&now).without_short_copy(&me, due);
-            match self.write(&next.at(now.serial + 1)) {
-                Err(_) if Instant::now() < until => thread::sleep(10 * MOMENT),
-                Err(text) => return Err(text),
-                Ok(()) => break,
-            }
-        }
+        self.publish(Score::Never, Report::of(State::Waiting), Hints::default())?;
+        self.take_steps_anew(until, |it| {
+            let without = |now: Record| {
+                wait_all::without_short_copy(old.unwrap_or(&now), &me, due).at(now.serial + 1)
+            };
+            Ok(Vec::from_iter(it.record()?.map(without).map(Step::Store)))
+        })?;
         let log = self.server.settings.log.display();
         Err(format!(
             "the replay on {me} ends before the last acknowledged commit; see {log}"
         ))
     }
 
-    /// Makes this node the primary of the record, if its copy is complete. Returns the record before and after that, and the position
-    /// that the promotion has to reach.
+    /// Returns the record before and after the promotion of this copy, and the position that the promotion has to reach. Fails unless the
+    /// copy is complete.
     fn claim(&mut self) -> Result<(Record, Record, u64), String> {
-        let until = in_seconds(10).min(self.call.after_percent(50));
-        loop {
-            let me = self.me()?;
-            let (mut look, record) = (self.look()?, self.record()?);
-            if let Some(record) = &record {
-                self.judge_resumption(record, &mut look)?;
-            }
-            let last_port = record.as_ref().filter(|_| look.resumes).map(|it| it.port);
-            let port = self.server.postmaster().map(|it| it.port).or(last_port);
-            let complete = record.filter(|record| look.is_complete(&me, record));
-            let (Some(old), Some(copy), Some(port)) = (complete, &look.copy, port) else {
-                self.follow(false, Duration::ZERO)?;
-                return Err(format!(
-                    "the copy on {me} is not known to hold every acknowledged commit"
-                ));
-            };
-            let mut present = self.cluster()?.reports();
-            present.retain(|_, report| {
-                let hints = Hints::of(report);
-                !hints.is_remote && (report.state != State::Waiting || hints.is_candidate)
-            });
-            let present = present.into_keys().collect();
-            let new = copy::claim(&me, &old, copy, &present, port).at(wall_ms());
-            let due = old.position.max(self.state.replay.confirmed(copy.timeline));
-            match self.write(&new) {
-                Ok(()) => return Ok((old, new, due)),
-                Err(text) if Instant::now() >= until => return Err(text),
-                Err(_) => thread::sleep(10 * MOMENT),
-            }
+        let me = self.me()?;
+        let (mut look, record) = (self.look()?, self.record()?);
+        if let Some(record) = &record {
+            self.judge_resumption(record, &mut look)?;
         }
+        let last_port = record.as_ref().filter(|_| look.resumes).map(|it| it.port);
+        let port = self.server.postmaster().map(|it| it.port).or(last_port);
+        let complete = record.filter(|record| look.is_complete(&me, record));
+        let (Some(old), Some(copy), Some(port)) = (complete, &look.copy, port) else {
+            self.follow(false, Duration::ZERO)?;
+            return Err(format!(
+                "the copy on {me} is not known to hold every acknowledged commit"
+            ));
+        };
+        let mut present = self.cluster()?.reports();
+        present.retain(|_, report| {
+            let hints = Hints::of(report);
+            !hints.is_remote && (report.state != State::Waiting || hints.is_candidate)
+        });
+        let present = present.into_keys().collect();
+        let new = copy::claim(&me, &old, copy, &present, port, wall_ms());
+        let due = old.position.max(self.state.replay.confirmed(copy.timeline));
+        Ok((old, new, due))
     }
 
     /// Creates the slots of the copies that were complete, so that an absent one finds its log later. Without one, a standby
     /// creates its own.
-    fn keep_log_for(&self, old: &Record, me: &str) {
-        let nodes = old.standbys.iter().chain([&old.primary]);
-        let slots = nodes
-            .filter(|node| *node != me)
-            .map(|n| synchronous::slot(n));
+    fn keep_log_for(&mut self, old: &Record) -> Result<(), String> {
+        let me = self.me()?;
+        let slots = old
+            .copies()
+            .filter(|node| **node != me)
+            .map(|node| synchronous::slot(node));
         let create = format!(
             "select pg_create_physical_replication_slot(name, true) from unnest('{{{}}}'::name[]) name \
              where name not in (select slot_name from pg_replication_slots)",
             Vec::from_iter(slots).join(",")
         );
         let _ = self.server.sql(&[&create], in_seconds(5));
+        Ok(())
     }
 
     /// Sees to a running primary. `stopped`: the standbys that the cluster has stopped or lost. `patience`: how long to stay for
@@ -272,12 +261,12 @@ impl Instance<'_> {
             let own = record.as_ref().zip(look.copy.as_ref());
             let Some(own) = own.and_then(|(record, copy)| copy::confirm(&me, record, copy, port))
             else {
-                return self.publish(NEVER, Report::of(State::Primary), &Hints::default());
+                return self.publish(Score::Never, Report::of(State::Primary), Hints::default());
             };
             if record.as_ref() != Some(&own) {
-                self.write(&own)?;
+                self.take_steps(vec![Step::Store(own.clone())])?;
             }
-            self.directory().remember(&own)?;
+            self.remember(&own)?;
             self.directory().end_restore()?;
             let checkpoint = look.control.as_ref().map_or(0, |it| it.checkpoint().1);
             let stepped = self.step(&own, (facts, checkpoint), stopped, &mut progress);
@@ -320,14 +309,11 @@ impl Instance<'_> {
         let nodes = &Nodes::from_iter(self.cluster()?.nodes()) | &record.standbys;
         let senders = senders(facts, &nodes);
         let required = synchronous::required(&facts.required, &nodes, waits_alone);
-        let mut sight = Sight {
+        let sight = Sight {
             recorded: &record.standbys,
             required: required.as_ref(),
             senders: &senders,
             position: facts.position,
-            lost: stopped,
-            waits_alone,
-            barrier: progress.barrier,
         };
         let mut lost = &self.state.waits.overdue(&sight, now_ms()) | stopped;
         lost.extend(
@@ -336,8 +322,9 @@ impl Instance<'_> {
                 .overdue(&sight, &facts.waiting_commits, now_ms()),
         );
         let unwanted = &lost | &self.asynchronous()?;
-        sight.lost = &unwanted;
-        let step = synchronous::next(&sight);
+        let mut seen = sight.for_engine(record, &unwanted, waits_alone, checkpoint);
+        seen.barrier = progress.barrier;
+        let steps = wait_all::next(&seen);
         let required = required.iter().flatten();
         let streams = |node| senders.get(node).is_some_and(|sender| sender.is_streaming);
         let is_served = required.clone().all(streams);
@@ -351,26 +338,17 @@ impl Instance<'_> {
             false => None,
         };
         progress.settled = settled;
-        let with = |standbys| advanced(record, standbys, &senders, checkpoint);
-        match &step {
-            None => {
-                let later = with(record.standbys.clone());
-                if later.position > record.position && wall_ms() >= record.serial + ADVANCE_MS {
-                    self.write_own(&later.at(wall_ms()))?;
-                }
-            }
-            Some(Step::Require(more)) => self.require(more)?,
-            Some(Step::Record(more)) => self.write_own(&with(more.clone()))?,
-            Some(Step::Release { recorded, required }) => {
-                self.write_own(&with(recorded.clone()))?;
-                self.require(required)?;
-                self.disconnect(&lost);
-            }
+        if steps.is_empty() {
+            self.take_steps(wait_all::advance(&seen, wall_ms()))?;
+            return Ok((is_served, has_newcomers));
         }
-        if step.is_some() {
-            *progress = Progress::default();
+        let releases = matches!(steps[..], [Step::Store(_), .., Step::Await(_)]);
+        self.take_steps(steps)?;
+        if releases {
+            self.disconnect(&lost);
         }
-        Ok((is_served, step.is_some() || has_newcomers))
+        *progress = Progress::default();
+        Ok((is_served, true))
     }
 
     /// Records how far the copies are when the primary is stopped, so that none passes for complete after a restore from a backup.
@@ -387,28 +365,12 @@ impl Instance<'_> {
             .map(|it| senders(it, &record.standbys))
             .unwrap_or_default();
         let control = self.directory().control()?;
-        self.write_own(&Record {
+        let reached = synchronous::reached(&record, &senders, control.checkpoint().1);
+        let last = Record {
             archived: self.archived_at_end(&control).unwrap_or(0),
-            ..advanced(
-                &record,
-                record.standbys.clone(),
-                &senders,
-                control.checkpoint().1,
-            )
-        })
-    }
-
-    fn write_own(&mut self, record: &Record) -> Result<(), String> {
-        self.write(record)?;
-        self.directory().remember(record)
-    }
-
-    fn require(&self, standbys: &Nodes) -> Result<(), String> {
-        let value = synchronous::setting(standbys, self.server.settings.waits_alone);
-        self.directory()
-            .set(&[("synchronous_standby_names", Some(&value))])?;
-        self.server.reload();
-        Ok(())
+            ..wait_all::advanced(&record, record.standbys.clone(), &reached)
+        };
+        self.take_steps(Step::record(last)).map(drop)
     }
 
     /// The connection of a node without power would look alive for a minute. And commits that were waiting go on only when a standby
@@ -438,33 +400,26 @@ impl Instance<'_> {
                 Some(State::Synchronous | State::CatchingUp | State::Waiting)
             ) && !stopped.contains(node)
         };
-        let step = synchronous::next(&Sight {
+        let lost = nodes
+            .iter()
+            .filter(|node| !may_confirm(node))
+            .cloned()
+            .collect();
+        let sight = Sight {
             recorded: &record.standbys,
             required: required.as_ref(),
             senders: &BTreeMap::new(),
             position: 0,
-            lost: &nodes
-                .iter()
-                .filter(|node| !may_confirm(node))
-                .cloned()
-                .collect(),
-            waits_alone,
-            barrier: None,
-        });
-        if let Some(Step::Release { recorded, required }) = step {
-            self.write_own(&record.with_standbys(recorded))?;
-            self.require(&required)?;
-        }
-        Ok(())
+        };
+        let steps = wait_all::next(&sight.for_engine(record, &lost, waits_alone, 0));
+        self.take_steps(steps).map(drop)
     }
 
     /// Notes whether these processes have stood still for the `hang_timeout`, while the log has stayed at this position.
     fn watch_stall(&mut self, position: u64, pids: &[i32], effect: &'static str) {
         let waiters = Vec::from_iter(pids.iter().filter_map(|pid| Activity::of(*pid)));
-        let stuck = Duration::from_millis(self.state.stall.judge(position, &waiters, now_ms()));
-        let limit = self.call.time(hang::TIMEOUT).ok().flatten();
-        let limit = limit.unwrap_or(Duration::from_secs(hang::USUAL_TIMEOUT_S));
-        self.stuck = (stuck >= limit).then_some(effect);
+        let stuck_ms = self.state.stall.judge(position, &waiters, now_ms());
+        self.stuck = (stuck_ms >= silence::timeout_ms(&self.call)).then_some(effect);
     }
 
     /// Sees to the slots and the archive, and reports.
@@ -544,7 +499,7 @@ impl Instance<'_> {
                 format!("look at that disk, or run: systole service move {service}"),
             ));
         }
-        self.publish(SCORE, report, &hints)
+        self.publish(Score::PRIMARY, report, hints)
     }
 
     /// Returns the mistake that keeps the agent's choice of standbys from taking effect.
@@ -601,26 +556,14 @@ impl Instance<'_> {
             .filter(|it| it.oldest.is_some());
         let report = Report::of(State::Primary).with_problem(problem);
         self.publish(
-            if own.is_some() { SCORE } else { NEVER },
+            if own.is_some() {
+                Score::PRIMARY
+            } else {
+                Score::Never
+            },
             report,
-            &hints.unwrap_or_default(),
+            hints.unwrap_or_default(),
         )
-    }
-}
-
-/// The next record, with these standbys and the position that they all have reached. What has only been flushed may end within a
-/// record of the log, which a restart would drop.
-fn advanced(
-    record: &Record,
-    standbys: Nodes,
-    senders: &BTreeMap<String, Sender>,
-    checkpoint: u64,
-) -> Record {
-    let replayed = |node| senders.get(node).map_or(0, |sender| sender.replayed);
-    let reached = standbys.iter().map(replayed).min().unwrap_or(checkpoint);
-    Record {
-        position: record.position.max(reached),
-        ..record.with_standbys(standbys)
     }
 }
 

@@ -4,41 +4,34 @@
 
 use super::{
     directory::{self, Directory, SET_ASIDE},
+    instance::Instance,
     rules::copy::Remedy,
     server::Server,
     settings::{Settings, beside},
-    state::{self, Locked, Phase, Repair, Setback, State, now_ms},
+    state::{self, Locked, Phase, Repair, State, now_ms},
     tablespaces,
 };
 use crate::{
     call::{Call, Failure},
     programs::{self, in_seconds},
+    replicated::worker,
     selinux,
 };
-use process::remains::Process;
 use protocol::copies::{self, Report};
-use rustix::{
-    fs::{Access, access},
-    process::{Pid, Signal, kill_process_group, test_kill_process_group},
-};
+use replication::new_copy::Outcome;
+use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
 use std::{
     fs,
     io::{self, BufRead as _, BufReader},
-    os::unix::{
-        fs::{DirBuilderExt as _, MetadataExt as _, lchown},
-        process::CommandExt as _,
-    },
+    os::unix::fs::{DirBuilderExt as _, MetadataExt as _, lchown},
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Stdio,
 };
 
 /// The agent's action that does the work.
 pub(super) const ACTION: &str = "repair";
 
-/// The pause after a failed repair. It doubles each time, because every attempt makes the primary write a checkpoint.
-const FIRST_PAUSE_MS: u64 = 5_000;
-const LONGEST_PAUSE_MS: u64 = 600_000;
 /// A new copy must leave this much room, for the log that arrives with it.
 const SPARE_BYTES: u64 = 64 << 20;
 /// The time for a step whose duration depends on the size of the database.
@@ -68,22 +61,13 @@ pub(super) fn begin(
     source: Source,
 ) -> Result<Report, String> {
     state::write(&state::file(call, ACTION), &News::default())?;
-    let mut worker = Command::new("/proc/self/exe");
-    worker.arg0("systole").args(["agent", "postgresql", ACTION]);
-    worker
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null());
-    let child = worker.process_group(0).spawn();
-    let child = child.map_err(|error| format!("cannot start the repair: {error}"))?;
-    let worker = i32::try_from(child.id()).ok().and_then(Process::with_id);
     state.repair = Some(Repair {
         remedy,
         connection: source.connection,
         slot: source.slot,
         system: source.system,
         log_place: source.log_place,
-        worker: worker.ok_or("the repair has ended at once")?,
+        worker: worker::spawn::<Instance>(call, ACTION)?,
     });
     (state.phase, state.stalled) = (Phase::Idle, None);
     state.replay = Default::default();
@@ -100,54 +84,33 @@ pub(super) fn progress(call: &Call, state: &mut State) -> Option<Report> {
         return Some(report(remedy, &news));
     }
     cancel(state);
-    let interrupted = || Err("its repair was interrupted".to_owned());
     state.is_on_trial = remedy != Remedy::NewCopy && news.percent.is_none();
-    state.setback = news
-        .outcome
-        .unwrap_or_else(interrupted)
-        .err()
-        .map(|text| Setback {
-            text,
-            count: state.setback.as_ref().map_or(0, |last| last.count + 1),
-            at_ms: now_ms(),
-        });
+    let outcome = match news.outcome {
+        Some(Ok(())) if state.is_on_trial => Outcome::Rewound,
+        Some(Ok(())) => Outcome::Replaced,
+        Some(Err(text)) => Outcome::Failed(text),
+        None => Outcome::Failed("its repair was interrupted".to_owned()),
+    };
+    state.attempts.note_end(outcome, now_ms());
     None
 }
 
 fn report(remedy: Remedy, news: &News) -> Report {
-    let mut report = match (remedy, news.percent) {
+    match (remedy, news.percent) {
         (Remedy::Rewind(_), None) => Report::of(copies::State::Rewinding),
-        _ => Report::of(copies::State::Copying),
-    };
-    report.percent = news.percent;
-    report
-}
-
-/// Returns why the last repair has failed, until it is time for the next.
-pub(super) fn setback(state: &State) -> Option<&str> {
-    let last = state.setback.as_ref()?;
-    let pause_ms = LONGEST_PAUSE_MS.min(FIRST_PAUSE_MS << last.count.min(10));
-    (now_ms() < last.at_ms + pause_ms).then_some(&last.text)
+        _ => worker::copying(news.percent),
+    }
 }
 
 /// Ends the worker and what it has started.
 pub(super) fn cancel(state: &mut State) {
-    let Some(Repair { worker, .. }) = state.repair.take() else {
-        return;
-    };
-    let is_reused = Process::with_id(worker.id()).is_some_and(|now| now != worker);
-    if let Some(group) = Pid::from_raw(worker.id()).filter(|_| !is_reused) {
-        // The group may be gone.
-        let _ = kill_process_group(group, Signal::KILL);
-        programs::wait(in_seconds(2), || test_kill_process_group(group).is_err());
-    }
+    worker::cancel(state.repair.take().map(|it| it.worker));
 }
 
 /// The worker. It does nothing unless the operation that has started it has also recorded it.
 pub(super) fn work(call: &Call) -> Result<(), Failure> {
     let repair = Locked::take(call)?.repair.clone();
-    let is_mine = |repair: &Repair| i64::from(repair.worker.id()) == i64::from(std::process::id());
-    let Some(repair) = repair.filter(is_mine) else {
+    let Some(repair) = repair.filter(|it| worker::is_caller(it.worker)) else {
         return Ok(());
     };
     let mut worker = Worker {

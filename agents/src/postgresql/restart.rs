@@ -1,12 +1,9 @@
 //! Restarts a server in place when the parameter `restart` names it. Its instance keeps its role, and the address stays.
 
-use super::{
-    RESTART,
-    instance::Instance,
-    rules::{advice::Hints, record::Nodes},
-    state::Phase,
-};
+use super::{RESTART, instance::Instance, rules::advice::Hints, state::Phase};
 use crate::programs::{MOMENT, in_seconds};
+use crate::replicated::Shell as _;
+use replication::Nodes;
 use std::{
     thread,
     time::{Duration, Instant},
@@ -17,7 +14,7 @@ const RECONNECTION: Duration = Duration::from_millis(2_500);
 /// A longer start goes on after this action.
 const START_S: u64 = 10;
 
-impl Instance<'_> {
+impl Instance {
     /// Returns a name that only this run of the server has.
     pub(super) fn server_name(&mut self) -> Result<Option<String>, String> {
         let (me, postmaster) = (self.me()?, self.server.postmaster());
@@ -26,11 +23,8 @@ impl Instance<'_> {
 
     /// If the server does not start again, the next monitor reports that.
     pub(super) fn see_to_restart(&mut self) -> Result<(), String> {
-        let Some(name) = self
-            .call
-            .parameter(RESTART)
-            .filter(|_| self.state.repair.is_none())
-        else {
+        let named = self.call.parameter(RESTART).map(str::to_owned);
+        let Some(name) = named.as_deref().filter(|_| self.state.repair.is_none()) else {
             return Ok(());
         };
         if self.server_name()?.as_deref() != Some(name) {

@@ -2,18 +2,14 @@
 
 use super::{
     instance::{Instance, Look},
-    rules::{
-        advice::Hints,
-        comparison::{self, Rank},
-        record::Record,
-        replay::Wait,
-        resumption,
-    },
+    rules::{advice::Hints, comparison, replay::Wait, resumption},
     server::Facts,
     state::{Phase, now_ms},
 };
 use crate::programs::{MOMENT, in_seconds};
+use crate::replicated::Shell as _;
 use protocol::copies::State;
+use replication::{Record, wait_all::Rank};
 use std::{
     collections::BTreeMap,
     thread,
@@ -25,7 +21,7 @@ const START_S: u64 = 10;
 /// For so long, the failure of a promotion makes the next start fail.
 const FAILURE_LASTS_MS: u64 = 30_000;
 
-impl Instance<'_> {
+impl Instance {
     /// Finds out whether the copy waits to be started as the primary, and whether another one has more of the log.
     pub(super) fn judge_resumption(
         &mut self,

@@ -6,7 +6,6 @@ pub(super) mod comparison;
 pub(super) mod connection;
 pub(super) mod copy;
 pub(super) mod overrides;
-pub(super) mod record;
 pub(super) mod replay;
 pub(super) mod resumption;
 pub(super) mod slots;

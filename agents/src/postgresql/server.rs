@@ -16,6 +16,7 @@ use crate::{
     programs::{self, MOMENT, Mishap, Owner, in_seconds, signal},
     selinux,
 };
+use host::proc::{self, Entry};
 use process::remains::Process;
 use rustix::{
     fs::{MemfdFlags, memfd_create},
@@ -26,10 +27,7 @@ use std::{
     collections::BTreeMap,
     fs,
     io::{self, Read as _, Seek as _, Write as _},
-    os::unix::{
-        fs::{OpenOptionsExt as _, fchown, lchown},
-        process::CommandExt as _,
-    },
+    os::unix::fs::{OpenOptionsExt as _, fchown, lchown},
     path::Path,
     process::{Child, Command},
     thread,
@@ -316,13 +314,11 @@ impl Server {
     }
 
     fn titled(&self, is_meant: impl Fn(&str) -> bool) -> Option<i32> {
-        let mut children = process::below(self.postmaster()?.pid)
-            .into_iter()
-            .map(|(pid, _)| pid);
-        children.find(|pid| {
-            let title = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-            is_meant(&title)
-        })
+        let children = proc::below(self.postmaster()?.pid).into_iter();
+        let title = |pid: i32| Entry::of(pid).text("cmdline").unwrap_or_default();
+        children
+            .map(|(pid, _)| pid)
+            .find(|pid| is_meant(&title(*pid)))
     }
 
     /// Ends the sessions of a standby's clients. A replay that is waiting for one does not read a changed setting.
@@ -401,7 +397,7 @@ impl Server {
         let begins_at = output.seek(io::SeekFrom::End(0)).map_err(cannot)?;
         let mut postgres = self.postgres(options);
         postgres.stdout(output.try_clone().map_err(cannot)?);
-        postgres.stderr(output).process_group(0);
+        programs::in_own_session(postgres.stderr(output));
         match self.survives(owner.spawn(&mut postgres)?, until) {
             true => Ok(()),
             false => Err(format!(
@@ -535,8 +531,7 @@ impl Server {
 }
 
 fn processes(data: &Path, owner: Option<&Owner>) -> Vec<i32> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let pids = proc::all().map(|it| it.pid());
     pids.filter(|pid| is_of(*pid, data, owner)).collect()
 }
 
@@ -571,19 +566,15 @@ pub(super) fn kill_all(data: &Path, owner: Option<&Owner>, until: Instant) -> Re
 
 /// All processes of a server work in its data directory. One that has just been started has it on its command line.
 fn is_of(pid: i32, data: &Path, owner: Option<&Owner>) -> bool {
-    let about = Path::new("/proc").join(pid.to_string());
-    let name = fs::read_to_string(about.join("comm")).unwrap_or_default();
+    let process = Entry::of(pid);
     let was_given_it = || {
-        let line = fs::read(about.join("cmdline")).unwrap_or_default();
-        let words: Vec<&[u8]> = line.split(|byte| *byte == 0).collect();
-        let option: [&[u8]; 2] = [b"-D", data.as_os_str().as_encoded_bytes()];
-        words.windows(2).any(|pair| pair == option) && !words.contains(&&b"-C"[..])
+        let words = process.arguments();
+        let names_it =
+            |[option, value]: &[std::ffi::OsString; 2]| option == "-D" && value == data.as_os_str();
+        words.array_windows().any(names_it) && !words.iter().any(|word| word == "-C")
     };
-    let runs_as = |owner: &Owner| {
-        let status = fs::read_to_string(about.join("status")).unwrap_or_default();
-        status.contains(&format!("\nUid:\t{}\t", owner.uid))
-    };
-    ["postgres", "postmaster"].contains(&name.trim())
+    let runs_as = |owner: &Owner| process.status().is_some_and(|it| it.uid == owner.uid);
+    matches!(process.name().as_deref(), Some("postgres" | "postmaster"))
         && owner.is_none_or(runs_as)
-        && (fs::read_link(about.join("cwd")).is_ok_and(|cwd| cwd == data) || was_given_it())
+        && (process.working_directory().is_some_and(|it| it == data) || was_given_it())
 }

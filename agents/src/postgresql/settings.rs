@@ -3,7 +3,6 @@
 use super::rules::{
     connection::Options,
     overrides::{self, Values},
-    record::Nodes,
 };
 use crate::{
     call::{Call, Failure},
@@ -11,6 +10,7 @@ use crate::{
 };
 use nix::unistd::User;
 use ocf_runner::OcfCode;
+use replication::Nodes;
 use std::{
     fs, io,
     os::unix::fs::MetadataExt as _,

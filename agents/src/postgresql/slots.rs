@@ -5,7 +5,6 @@ use super::{
     instance::{Instance, Look},
     rules::{
         advice::Hints,
-        record::{Nodes, Record},
         slots,
         synchronous::{self, SLOT},
     },
@@ -13,7 +12,9 @@ use super::{
     state::now_ms,
 };
 use crate::programs::in_seconds;
+use crate::replicated::Shell as _;
 use protocol::copies::Advice;
+use replication::{Nodes, Record};
 
 pub(super) const LIMIT: &str = "max_slot_wal_keep_size";
 const BOUND_AGAIN_MS: u64 = 60_000;
@@ -22,7 +23,7 @@ const COPYING_VERSION: u32 = 17;
 /// Keeps consumers from getting changes that the standbys lack.
 pub(super) const AWAITED_SLOTS: &str = "synchronized_standby_slots";
 
-impl Instance<'_> {
+impl Instance {
     /// Drops the slots that are of no use, and keeps an absent standby from filling the disk, unless the owner has set a limit.
     pub(super) fn bound_slots(&mut self, look: &Look, facts: &Facts) -> Result<(), String> {
         let cluster = self.cluster()?;

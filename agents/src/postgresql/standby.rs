@@ -1,5 +1,12 @@
 //! Runs the copy on this node as a standby of the record's primary, and has it repaired if it cannot follow.
 
+use replication::{
+    Nodes, Record, Score,
+    new_copy::Obstacle,
+    score::{Candidate, Replay},
+    wait_all,
+};
+
 use super::{
     control::Control,
     directory::TARGETS,
@@ -9,7 +16,6 @@ use super::{
         advice::{self, Hints},
         connection,
         copy::{self, Remedy, Standing, Upstream},
-        record::{Nodes, Record},
         replay::{Cause, Wait},
         synchronous,
     },
@@ -18,8 +24,8 @@ use super::{
     state::{Phase, now_ms},
 };
 use crate::{
-    cluster::NEVER,
     programs::{self, MOMENT, in_seconds},
+    replicated::{Driver as _, Shell as _, remedy_for},
 };
 use protocol::copies::{Advice, Report, State};
 use std::{
@@ -27,14 +33,6 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
-
-/// The promotion scores of complete copies. The last primary has the most of the log, so no other would have to be rewound. The
-/// scores of the standbys that answer depend on their replay.
-const LAST_PRIMARY: &str = "200";
-const SILENT: &str = "60";
-const AFTER_CRASH: &str = "50";
-const OUTRUN: &str = "12";
-const RECOVERING: &str = "10";
 
 /// After this time without streaming or progress, a standby has used up the log that it can get.
 const STUCK_MS: u64 = 5_000;
@@ -78,15 +76,15 @@ impl Look {
     }
 }
 
-impl Instance<'_> {
+impl Instance {
     /// Sees to an instance that is not a primary. Unless it `may_act`, it only reports. `patience`: how long to stay until it streams,
     /// if commits wait for that.
     pub(super) fn follow(&mut self, may_act: bool, patience: Duration) -> Result<(), String> {
         let (until, may_act) = (Instant::now() + patience, may_act && self.call.is_managed());
         let (me, mut is_first) = (self.me()?, !patience.is_zero());
         loop {
-            if let Some(report) = repair::progress(self.call, &mut self.state) {
-                return self.publish(NEVER, report, &Hints::default());
+            if let Some(report) = repair::progress(&self.call, &mut self.state) {
+                return self.publish(Score::Never, report, Hints::default());
             }
             let (record, mut look) = (self.record()?, self.look()?);
             if let Some(record) = &record {
@@ -102,7 +100,7 @@ impl Instance<'_> {
                 return self.keep_down(&text, primary.is_some(), may_act);
             }
             if let (Some(record), Some(Standing::Related), true) = (&record, standing, may_act) {
-                self.directory().remember(record)?;
+                self.remember(record)?;
                 if !look.resumes && self.run(record, primary.as_ref(), &look)? {
                     if primary.is_none() {
                         self.settle(in_seconds(SETTLING_S));
@@ -132,7 +130,7 @@ impl Instance<'_> {
             let is_awaited = report.state == State::CatchingUp && record.holds(&me);
             if !is_awaited || Instant::now() >= until {
                 let score = match self.state.repair {
-                    Some(_) => NEVER.to_owned(),
+                    Some(_) => Score::Never,
                     None => self.score(&me, record, &look),
                 };
                 let mut hints = Hints::default();
@@ -150,7 +148,7 @@ impl Instance<'_> {
                     self.tell_of_log_place(&primary)?;
                 }
                 self.tell_pending(&look, &mut hints)?;
-                return self.publish(&score, report, &hints);
+                return self.publish(score, report, hints);
             }
             thread::sleep(3 * MOMENT);
             self.cluster()?.refresh()?;
@@ -176,9 +174,9 @@ impl Instance<'_> {
             self.stop_for_restart()?;
         }
         self.publish(
-            NEVER,
+            Score::Never,
             Report::of(state).with_problem(problem),
-            &Hints::default(),
+            Hints::default(),
         )
     }
 
@@ -207,15 +205,10 @@ impl Instance<'_> {
         let Some(report) = report.filter(|report| report.state == State::Primary) else {
             return Ok(None);
         };
-        let given = self.call.parameter("addresses").unwrap_or_default();
-        let given = given
-            .split_whitespace()
-            .filter_map(|pair| pair.split_once('='));
-        let given = given.filter(|(node, _)| *node == record.primary);
-        let mut addresses: Vec<String> = given.map(|(_, host)| host.to_owned()).collect();
-        if addresses.is_empty() {
-            addresses = self.cluster()?.addresses(&record.primary);
-        }
+        let given = self.call.parameter("addresses").map(str::to_owned);
+        let addresses = self
+            .cluster()?
+            .replication_addresses(given.as_deref(), &record.primary);
         if addresses.is_empty() {
             return Err(format!("the address of {} is not known", record.primary));
         }
@@ -427,7 +420,8 @@ impl Instance<'_> {
     ) -> Result<Report, String> {
         let state = &mut self.state;
         (state.has_crashed, state.is_on_trial) = (false, false);
-        (state.stalled, state.setback) = (None, None);
+        state.stalled = None;
+        state.attempts.note_following();
         state.has_followed |= look.facts.as_ref().is_ok_and(Facts::has_received_all);
         let me = self.me()?;
         let state = match look.is_complete(&me, record) {
@@ -538,11 +532,14 @@ impl Instance<'_> {
                     .with_lag(upstream.position.saturating_sub(position)),
             });
         };
-        if let Some(text) = repair::setback(&self.state) {
-            let next = format!(
-                "correct that; it is tried again, at once after: systole service cleanup {service}"
-            );
-            return Ok(cannot(text, &next));
+        if let Some(obstacle) = self.state.attempts.obstacle(now_ms()) {
+            let why = match &obstacle {
+                Obstacle::Pause(text) => text,
+                Obstacle::GivenUp => {
+                    &format!("several new copies in a row could not follow; {log}")
+                }
+            };
+            return Ok(cannot(why, &remedy_for(&obstacle, &service)));
         }
         self.leave(record, &me)?;
         let remedy = if self.state.is_on_trial {
@@ -556,30 +553,28 @@ impl Instance<'_> {
             system: record.system,
             log_place: primary.hints.log_place.clone(),
         };
-        repair::begin(self.call, &mut self.state, remedy, source)
+        repair::begin(&self.call, &mut self.state, remedy, source)
     }
 
-    /// The record must not name a copy that changes. It is written in any case, because the primary may be about to add this one.
+    /// Takes this copy out of the record, before its data changes.
     fn leave(&mut self, judged: &Record, me: &str) -> Result<(), String> {
         // A remote node cannot write the record, and is not promoted whatever that says.
         if self.is_on_remote_node()? {
             return Ok(());
         }
-        let (mut record, until) = (judged.clone(), in_seconds(1));
-        loop {
-            let others = &record.standbys - &Nodes::from([me.to_owned()]);
-            let Err(text) = self.write(&record.with_standbys(others)) else {
-                return Ok(());
-            };
-            // Another standby may have left just before.
-            let has_same_primary = |now: &Record| {
-                (&now.primary, now.lineage, now.timeline)
-                    == (&judged.primary, judged.lineage, judged.timeline)
-            };
-            let now = self.record()?.filter(has_same_primary);
-            record = now.filter(|_| Instant::now() < until).ok_or(text)?;
-            thread::sleep(MOMENT);
-        }
+        let has_same_primary = |now: &Record| {
+            (&now.primary, now.lineage, now.timeline)
+                == (&judged.primary, judged.lineage, judged.timeline)
+        };
+        // Another standby may leave at the same time.
+        let left = self.take_steps_anew(in_seconds(1), |it| {
+            let now = it.record()?.filter(has_same_primary);
+            Ok(wait_all::before_new_copy(
+                me,
+                &now.ok_or("the primary has changed")?,
+            ))
+        });
+        left.map(drop)
     }
 
     /// Asks the primary as a standby would, and makes sure that it has this node's slot.
@@ -623,22 +618,27 @@ impl Instance<'_> {
         )))
     }
 
-    fn score(&self, me: &str, record: &Record, look: &Look) -> String {
+    fn score(&self, me: &str, record: &Record, look: &Look) -> Score {
+        let was_primary = record.primary == me;
+        let is_barred = self.server.settings.asynchronous.contains(me) && !was_primary;
+        let (is_outrun, has_crashed) = (look.is_outrun, self.state.has_crashed);
         let status = self.server.postmaster().map(|it| it.status);
-        let status = status.or(look.resumes.then(|| "ready".to_owned()));
-        let score = match (status.as_deref(), look.replay) {
-            _ if !look.is_complete(me, record) => NEVER,
-            _ if self.server.settings.asynchronous.contains(me) && record.primary != me => NEVER,
-            (Some("ready" | "standby"), _) if look.is_outrun => OUTRUN,
-            (Some("ready" | "standby"), _) if self.state.has_crashed => AFTER_CRASH,
-            (Some("ready" | "standby"), _) if record.primary == me => LAST_PRIMARY,
-            (Some("ready"), Some(replay)) => return replay.score().to_string(),
-            (Some("ready"), None) => SILENT,
+        let replay = match status.as_deref().or(look.resumes.then_some("ready")) {
+            _ if !look.is_complete(me, record) || is_barred => return Score::Never,
+            Some("ready") => look.replay.map_or(Replay::Unknown, |it| it.progress()),
+            Some("standby") if is_outrun || has_crashed || was_primary => Replay::Unknown,
             // It refuses a promotion until it has recovered from its own crash.
-            (Some(_), _) if look.control.as_ref().is_some_and(Control::is_of_standby) => RECOVERING,
-            _ => NEVER,
+            Some(_) if look.control.as_ref().is_some_and(Control::is_of_standby) => {
+                Replay::Recovering
+            }
+            _ => return Score::Never,
         };
-        score.to_owned()
+        Score::of(Candidate {
+            was_primary,
+            has_crashed,
+            is_outrun,
+            replay,
+        })
     }
 
     /// Reports a copy that has no primary to follow.
@@ -649,7 +649,7 @@ impl Instance<'_> {
         look: &Look,
     ) -> Result<(), String> {
         let (service, me) = (self.cluster()?.service(), self.me()?);
-        let score = record.map_or(NEVER.to_owned(), |record| self.score(&me, record, look));
+        let score = record.map_or(Score::Never, |record| self.score(&me, record, look));
         let may_catch_up = |facts: &Facts| look.is_overtaken && facts.replay_wait == Wait::Other;
         let is_replaying = standing == Some(Standing::Related)
             && look.facts.as_ref().ok().is_none_or(may_catch_up);
@@ -662,8 +662,8 @@ impl Instance<'_> {
             .ok()
             .and_then(|f| f.last_commit.as_deref());
         let is_remote = self.is_on_remote_node()?;
-        let is_candidate =
-            !is_remote && (score != NEVER || is_replaying && record.is_some_and(|r| r.holds(&me)));
+        let is_candidate = !is_remote
+            && (score != Score::Never || is_replaying && record.is_some_and(|r| r.holds(&me)));
         let remembered = self.directory().remembered().filter(|_| record.is_none());
         let own = Hints {
             is_candidate,
@@ -698,6 +698,6 @@ impl Instance<'_> {
         present.insert(me.clone(), own.clone());
         let mut report = Report::of(State::Waiting);
         report.problem = advice::without_primary(&service, record, &present);
-        self.publish(&score, report, &own)
+        self.publish(score, report, own)
     }
 }

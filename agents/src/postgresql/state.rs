@@ -13,6 +13,7 @@ use crate::{
     scratch::{self, Remembered},
 };
 use process::remains::Process;
+use replication::new_copy::Attempts;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
@@ -28,7 +29,7 @@ pub(super) enum Phase {
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct State {
+pub(crate) struct State {
     pub(super) phase: Phase,
     /// The server has died here, and has not been of use since.
     pub(super) has_crashed: bool,
@@ -51,7 +52,8 @@ pub(super) struct State {
     pub(super) repair: Option<Repair>,
     /// The copy was rewound, and has not streamed since.
     pub(super) is_on_trial: bool,
-    pub(super) setback: Option<Setback>,
+    #[serde(flatten)]
+    pub(super) attempts: Attempts,
     /// Why the server has not started as a primary, and when. The start that follows fails for that reason, which bars the node. It
     /// would otherwise succeed without starting a server, and the promotion would be tried without end.
     pub(super) failed_start: Option<(String, u64)>,
@@ -81,14 +83,6 @@ pub(super) struct Repair {
     pub(super) log_place: Option<PathBuf>,
     /// The leader of the process group that does the work.
     pub(super) worker: Process,
-}
-
-/// The last repair has failed.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Setback {
-    pub(super) text: String,
-    pub(super) count: u32,
-    pub(super) at_ms: u64,
 }
 
 impl Remembered for State {

@@ -8,8 +8,9 @@ use super::{
     instance::Instance,
     settings::Settings,
 };
-use crate::{programs::in_seconds, record::Record};
+use crate::programs::in_seconds;
 use protocol::copies::Advice;
+use replication::Record;
 
 /// Whether a client needs no login to use the server. Returns `None` if the server does not say.
 pub(super) fn is_open(client: &Client) -> Option<bool> {
@@ -50,7 +51,7 @@ fn replication_login(client: &Client, settings: &Settings) -> Option<Login> {
     })
 }
 
-impl Instance<'_> {
+impl Instance {
     /// Asks the server whom it admits. If it does not say, the last answer stays.
     pub(super) fn look_at_access(&mut self, is_linked: bool) {
         self.state.is_open = is_open(&self.client).or(self.state.is_open);

@@ -13,8 +13,6 @@ use super::{
 use crate::{listening, programs::in_seconds};
 use std::{
     collections::BTreeMap,
-    fs,
-    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
 };
 
@@ -88,14 +86,14 @@ impl Running {
 }
 
 fn mismatch(settings: &Settings, pid: i32) -> Option<String> {
-    let uid = fs::metadata(format!("/proc/{pid}")).map(|it| it.uid());
+    let uid = host::proc::Entry::of(pid).owner();
     let owner = settings.owner.as_ref().map(|it| it.uid);
     match server::server(settings, pid) {
         None => Some(format!(
             "its program is not {}, which the parameter bin names",
             settings.program.display()
         )),
-        Some(_) if uid.ok() != owner.ok() => {
+        Some(_) if uid != owner.ok() => {
             Some("its user is not the one that the parameter user names".to_owned())
         }
         Some(_) => None,
@@ -152,7 +150,7 @@ fn other_password(
     Some(why.to_owned())
 }
 
-impl Instance<'_> {
+impl Instance {
     /// Has the agent reach the server that the resource has adopted, if that is still there.
     pub(super) fn find_adopted(&mut self) {
         if self.state.process.is_some_and(|it| !it.is_alive()) {

@@ -8,8 +8,9 @@ use super::{
     rules::divergence::{Past, Surplus},
     settings::Settings,
 };
-use crate::record::Record;
-use protocol::copies::Advice;
+use crate::replicated::Shell as _;
+use replication::Record;
+
 use std::{fs, io, path::PathBuf, time::UNIX_EPOCH};
 
 /// How the name of a folder ends that the next one of its kind replaces.
@@ -17,7 +18,7 @@ const OF_FAILOVER: &str = "-failover";
 /// The synchronization needs room for a snapshot and for a new log. As much again is left for both to be rewritten.
 const ROOM_FACTOR: u64 = 4;
 
-impl Instance<'_> {
+impl Instance {
     /// When the log or the snapshot was last written, in milliseconds since the epoch.
     pub(super) fn written_ms(&self, is_in_log: bool) -> u64 {
         let last = self.with_files(|it| Ok(files::last_written(&it.data_files(is_in_log))));
@@ -86,23 +87,6 @@ impl Instance<'_> {
                 ..note
             });
         }
-    }
-
-    pub(super) fn note_on_old_data(&self, service: &str, me: &str) -> Option<Advice> {
-        let id = &self.call.id;
-        let kept = self.with_files(|it| Ok(it.folders_aside(id))).ok()?;
-        let (newest, others) = kept.split_last()?;
-        let more = match others.len() {
-            0 => String::new(),
-            count => format!(" and {count} more beside it"),
-        };
-        Some(Advice::new(
-            format!(
-                "{me} keeps data that {service} has replaced, in {}{more}",
-                newest.display()
-            ),
-            "delete it when you are sure that you do not need it",
-        ))
     }
 }
 

@@ -1,9 +1,11 @@
 //! Looks at the data files of a server, and sets them aside. The caller must have the rights of the server's user.
 
 use super::{rules::durability::Files, settings::Settings};
+use host::file::Options;
 use std::{
     fs, io,
     os::unix::fs::DirBuilderExt as _,
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     time::SystemTime,
 };
@@ -78,11 +80,17 @@ impl Settings {
 
     /// Makes a log of the snapshot, which is how every log begins.
     pub(super) fn copy_snapshot_to_log(&self) -> io::Result<()> {
-        let new = self.single_log.with_added_extension("new");
-        fs::copy(&self.snapshot, &new)?;
-        sync(&new)?;
-        fs::rename(&new, &self.single_log)?;
-        sync(&self.data)
+        let (snapshot, draft) = (
+            fs::File::open(&self.snapshot)?,
+            self.single_log.with_added_extension("new"),
+        );
+        let options = Options::synced(snapshot.metadata()?.permissions().mode());
+        host::file::replace(
+            &self.single_log,
+            snapshot,
+            options.draft(draft.file_name().unwrap_or_default()),
+        )
+        .map(drop)
     }
 
     /// The folders with old data of this primitive, from the oldest to the newest.

@@ -53,16 +53,17 @@ pub(crate) struct Position {
     pub(crate) offset: u64,
 }
 
-impl Position {
-    /// Whether it has all writes of the other.
-    pub(crate) fn covers(&self, other: &Self) -> bool {
+impl replication::Position for Position {
+    fn covers(&self, other: &Self) -> bool {
         let (history, offset) = other.last_write();
         let mut known = [(&self.history, self.offset)]
             .into_iter()
             .chain(self.parent.as_ref().map(|it| (&it.0, it.1)));
         known.any(|(own, end)| own == history && end >= offset)
     }
+}
 
+impl Position {
     /// The history and the offset of its last write. A history may have none of its own yet.
     pub(crate) fn last_write(&self) -> (&String, u64) {
         match &self.parent {
@@ -150,6 +151,7 @@ impl Link {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use replication::Position as _;
 
     fn position(offset: u64, fork: i64) -> Position {
         let text = format!(

@@ -1,9 +1,12 @@
 //! The operations of the agent. `primary` and `replica` have what each role does all the time.
 
+use process::remains::Process;
+use replication::{Nodes, Record, Score};
+
 use super::{
     client::{Client, LOGIN_REMEDY, NO_LOGIN, Trouble},
     info::Info,
-    ledger::Note,
+    ledger::{self, Note},
     log::MISSED_LOG,
     neighbours,
     replica::Occasion,
@@ -15,10 +18,10 @@ use super::{
 };
 use crate::{
     call::{self, Call, Failure},
-    cluster::{Cluster, NEVER},
-    hang::{self, Activity},
+    cluster::Cluster,
+    hang::Activity,
     programs::{self, in_seconds},
-    record::Nodes,
+    replicated::{self, Driver, Remarks, Shell as _, log, silence},
     scratch::Locked,
 };
 use ocf_runner::OcfCode;
@@ -32,81 +35,59 @@ use std::{
 pub(super) const CONNECTION: Duration = Duration::from_millis(2_500);
 
 /// A server that takes longer to say whose it is counts as the resource's own.
-const OCCUPANT: Duration = Duration::from_millis(500);
+const OCCUPANT_MS: u64 = 500;
 
 /// The instance on this node, for the time of one operation.
-pub(super) struct Instance<'c> {
-    pub(super) call: &'c Call,
+pub(crate) struct Instance {
+    pub(super) call: Call,
     pub(super) settings: Settings,
     pub(super) client: Client,
     pub(super) state: Locked<State>,
     pub(super) hang_timeout: Duration,
     pub(super) cluster: Option<Cluster>,
     pub(super) ways: BTreeMap<String, Way>,
-    /// What the server was doing before a question that it has not answered in this operation, and how long that was waited for.
-    pub(super) unanswered: Option<(Option<Activity>, Duration)>,
+    /// What the server was doing before a question that it has not answered in this operation, and for how many milliseconds.
+    pub(super) unanswered: Option<(Option<Activity>, u64)>,
+    /// The other resource whose server answers in place of this one's. That server must not be touched.
+    occupant: Option<String>,
 }
 
-impl<'c> Instance<'c> {
-    pub(super) fn of(call: &'c Call) -> Self {
-        // A stop must work even if nothing can be remembered.
-        let (settings, state) = (
-            Settings::of_call(call),
-            Locked::<State>::take_or_begin(call),
-        );
-        let hang_timeout = call.time(hang::TIMEOUT).ok().flatten();
-        Self {
-            call,
-            client: Client::of(&settings, state.login.clone()),
-            settings,
-            state,
-            hang_timeout: hang_timeout.unwrap_or(Duration::from_secs(hang::USUAL_TIMEOUT_S)),
-            cluster: None,
-            ways: BTreeMap::new(),
-            unanswered: None,
-        }
+impl Driver for Instance {
+    type State = State;
+    type Hints = Hints;
+
+    const IS_SYNCHRONOUS: bool = false;
+    /// The copies of a new service compare their data, with a stand-in for the record.
+    const NEEDS_RECORD: bool = false;
+
+    fn open(call: &Call) -> Result<Self, Failure> {
+        let mut instance = Self::of(call);
+        instance.find_adopted();
+        instance.occupant = instance.find_occupant();
+        Ok(instance)
     }
 
-    pub(super) fn is_replicated(&self) -> bool {
-        self.call.meta("promoted_max").is_some()
+    fn call(&self) -> &Call {
+        &self.call
     }
 
-    pub(super) fn validate(&self, is_thorough: bool) -> Result<(), Failure> {
-        self.call.time(hang::TIMEOUT)?;
-        let cache = self.call.parameter(CACHE);
-        if let Some(value) = cache.filter(|it| cib::value::boolean(it).is_none()) {
-            let text = format!("{CACHE}: expected true or false, not '{value}'");
-            return Err(Failure::new(OcfCode::ErrConfigured, text));
-        }
-        let Settings {
-            program,
-            config,
-            owner,
-            ..
-        } = &self.settings;
-        let missing = |text| Err(Failure::new(OcfCode::ErrInstalled, text));
-        if !program.is_file() {
-            return missing(format!(
-                "{} is missing: install Redis, or correct the parameter bin",
-                program.display()
-            ));
-        }
-        if !config.is_file() {
-            return missing(format!(
-                "the configuration file {} is missing",
-                config.display()
-            ));
-        }
-        if let Err(text) = owner {
-            return missing(text.clone());
-        }
-        neighbours::check(self.call, &self.settings, is_thorough)
+    fn connection(&mut self) -> &mut Option<Cluster> {
+        &mut self.cluster
+    }
+
+    fn server_process(&self) -> Option<Process> {
+        self.state.process
+    }
+
+    fn validate(call: &Call) -> Result<(), Failure> {
+        Self::of(call).check_node(true)
     }
 
     /// A start does not wait for a replica to get its data, because a failover would have to wait for that start.
-    pub(super) fn start(&mut self) -> Result<(), Failure> {
+    fn start(&mut self) -> Result<(), Failure> {
+        self.check_occupant()?;
         if self.process().is_none() {
-            self.validate(false)?;
+            self.check_node(false)?;
             self.close_log();
             *self.state = State::default();
             self.client = Client::of(&self.settings, None);
@@ -125,33 +106,19 @@ impl<'c> Instance<'c> {
         Ok(())
     }
 
-    pub(super) fn stop(&mut self) -> Result<(), Failure> {
-        if let Some(server) = self.process() {
-            let answers = self.state.silence.is_none();
-            let last = answers
-                .then(|| self.client.info(in_seconds(1)).ok())
-                .flatten();
-            last.iter().for_each(|it| self.prepare_last_snapshot(it));
-            let last = last
-                .filter(|it| self.is_replicated() && !it.is_loading && !self.has_missed_log(it));
-            let note = last.and_then(|info| {
-                Some(Note {
-                    end: self.position(&info).filter(|_| info.is_logging),
-                    written_ms: (!self.is_live(&info)).then_some(self.state.written_ms),
-                    ..self.note()?
-                })
-            });
-            if let (true, Some(note)) = (self.end(server)?, note) {
-                self.keep(&note);
-            }
+    fn stop(call: &Call) -> Result<(), Failure> {
+        let mut instance = Self::open(call)?;
+        if instance.occupant.is_none() {
+            instance.shut_down()?;
         }
-        self.close_log();
-        *self.state = State::default();
-        self.withdraw();
+        instance.withdraw();
         Ok(())
     }
 
-    pub(super) fn monitor(&mut self) -> Result<OcfCode, Failure> {
+    fn monitor(&mut self) -> Result<OcfCode, Failure> {
+        if self.occupant.is_some() {
+            return Ok(OcfCode::NotRunning);
+        }
         let Some(server) = self.process() else {
             return Ok(self.not_running());
         };
@@ -183,6 +150,157 @@ impl<'c> Instance<'c> {
         })
     }
 
+    fn promote(&mut self) -> Result<(), Failure> {
+        self.check_occupant()?;
+        self.take_over()
+    }
+
+    fn demote(&mut self) -> Result<(), Failure> {
+        match self.occupant {
+            Some(_) => Ok(()),
+            None => self.step_down(),
+        }
+    }
+
+    fn notify(&mut self) -> Result<(), String> {
+        match self.call.notification() {
+            _ if self.state.silence.is_some() || self.occupant.is_some() => Ok(()),
+            ("pre", "promote") => self.prepare_promotion(),
+            ("post", "promote") => self.tend(Occasion::AfterPromotion),
+            ("post", "start") => self.tend(Occasion::AfterStart),
+            ("post", "stop" | "demote") => self.tend(Occasion::AfterLoss),
+            _ => Ok(()),
+        }
+    }
+
+    /// Anybody may have run a server that was adopted, so its note proves nothing. A primary restores a missing record from its state.
+    fn is_promoted(&self) -> bool {
+        false
+    }
+
+    fn store(cluster: &mut Cluster, call: &Call, record: &Record) -> Result<(), String> {
+        ledger::store(cluster, call, record)
+    }
+
+    /// Only the steps of a primary ask for this.
+    fn remember(&mut self, record: &Record) -> Result<(), String> {
+        self.state.led = Some(record.to_string());
+        self.note_record(record);
+        Ok(())
+    }
+
+    fn remembered(&mut self) -> Result<Option<Record>, String> {
+        Ok(self.note().and_then(|it| it.record.parse().ok()))
+    }
+
+    fn await_replicas(&mut self, _: &Nodes) -> Result<(), String> {
+        Err("Redis cannot make a write wait for a replica".to_owned())
+    }
+
+    fn complete_report(
+        &mut self,
+        _: Score,
+        report: &mut Report,
+        _: &mut Hints,
+    ) -> Result<Remarks, String> {
+        let (service, me) = (self.cluster()?.service(), self.me()?);
+        if self.state.has_sentinel {
+            sentinel::add_to(report, &service);
+        }
+        if report.state.is_current() && report.problem.is_none() {
+            report.problem = self.lack_of_log(&service, &me);
+        }
+        let is_primary = report.state == copies::State::Primary;
+        let set_aside = self.with_files(|it| Ok(it.folders_aside(&self.call.id)));
+        Ok(Remarks {
+            notes: Vec::from_iter(self.note_on_cache(&service).filter(|_| is_primary)),
+            set_aside: set_aside.unwrap_or_default(),
+            ..Remarks::default()
+        })
+    }
+}
+
+impl Instance {
+    fn of(call: &Call) -> Self {
+        // A stop must work even if nothing can be remembered.
+        let (settings, state) = (
+            Settings::of_call(call),
+            Locked::<State>::take_or_begin(call),
+        );
+        Self {
+            call: call.clone(),
+            client: Client::of(&settings, state.login.clone()),
+            settings,
+            state,
+            hang_timeout: Duration::from_millis(silence::timeout_ms(call)),
+            cluster: None,
+            ways: BTreeMap::new(),
+            unanswered: None,
+            occupant: None,
+        }
+    }
+
+    pub(super) fn is_replicated(&self) -> bool {
+        self.call.meta("promoted_max").is_some()
+    }
+
+    fn check_node(&self, is_thorough: bool) -> Result<(), Failure> {
+        self.call.time(crate::hang::TIMEOUT)?;
+        let cache = self.call.parameter(CACHE);
+        if let Some(value) = cache.filter(|it| cib::value::boolean(it).is_none()) {
+            let text = format!("{CACHE}: expected true or false, not '{value}'");
+            return Err(Failure::new(OcfCode::ErrConfigured, text));
+        }
+        let Settings {
+            program,
+            config,
+            owner,
+            ..
+        } = &self.settings;
+        let missing = |text| Err(Failure::new(OcfCode::ErrInstalled, text));
+        if !program.is_file() {
+            return missing(format!(
+                "{} is missing: install Redis, or correct the parameter bin",
+                program.display()
+            ));
+        }
+        if !config.is_file() {
+            return missing(format!(
+                "the configuration file {} is missing",
+                config.display()
+            ));
+        }
+        if let Err(text) = owner {
+            return missing(text.clone());
+        }
+        neighbours::check(&self.call, &self.settings, is_thorough)
+    }
+
+    fn shut_down(&mut self) -> Result<(), Failure> {
+        if let Some(server) = self.process() {
+            let answers = self.state.silence.is_none();
+            let last = answers
+                .then(|| self.client.info(in_seconds(1)).ok())
+                .flatten();
+            last.iter().for_each(|it| self.prepare_last_snapshot(it));
+            let last = last
+                .filter(|it| self.is_replicated() && !it.is_loading && !self.has_missed_log(it));
+            let note = last.and_then(|info| {
+                Some(Note {
+                    end: self.position(&info).filter(|_| info.is_logging),
+                    written_ms: (!self.is_live(&info)).then_some(self.state.written_ms),
+                    ..self.note()?
+                })
+            });
+            if let (true, Some(note)) = (self.end(server)?, note) {
+                self.keep(&note);
+            }
+        }
+        self.close_log();
+        *self.state = State::default();
+        Ok(())
+    }
+
     fn not_running(&mut self) -> OcfCode {
         let has_just_ended = self.state.process.take().is_some();
         if has_just_ended {
@@ -197,26 +315,9 @@ impl<'c> Instance<'c> {
         OcfCode::NotRunning
     }
 
-    /// Does at once what the next monitor would do, so that a failover does not wait for that.
-    pub(super) fn notify(&mut self) -> Result<(), String> {
-        let event = self
-            .call
-            .meta("notify_type")
-            .zip(self.call.meta("notify_operation"));
-        match event.unwrap_or_default() {
-            _ if self.state.silence.is_some() => Ok(()),
-            ("pre", "promote") => self.prepare_promotion(),
-            ("post", "promote") => self.tend(Occasion::AfterPromotion),
-            ("post", "start") => self.tend(Occasion::AfterStart),
-            ("post", "stop" | "demote") => self.tend(Occasion::AfterLoss),
-            _ => Ok(()),
-        }
-    }
-
     /// The successor has the `hang_timeout` to answer. If it stays silent, the cluster chooses another current copy.
     fn prepare_promotion(&mut self) -> Result<(), String> {
-        let me = self.call.meta("on_node").unwrap_or_default();
-        let is_successor = self.named("promote").contains(me);
+        let is_successor = self.call.is_named_in("promote");
         match self.process().filter(|_| is_successor) {
             Some(server) => {
                 let info = self.look(server)?;
@@ -224,16 +325,6 @@ impl<'c> Instance<'c> {
             }
             None => self.tend(Occasion::BeforePromotion),
         }
-    }
-
-    /// The nodes that a notification names in one of its lists.
-    pub(super) fn named(&self, list: &str) -> Nodes {
-        let nodes = self.call.meta(&format!("notify_{list}_uname"));
-        nodes
-            .unwrap_or_default()
-            .split_whitespace()
-            .map(str::to_owned)
-            .collect()
     }
 
     /// Sees to a server that answers at once.
@@ -283,86 +374,33 @@ impl<'c> Instance<'c> {
         if !self.is_replicated() {
             return Err(refusal.to_owned());
         }
-        let cluster = self.cluster()?;
-        let (service, me) = (cluster.service(), cluster.me.clone());
-        let (state, role, effect) = match is_primary {
-            true => (
-                copies::State::Primary,
-                "primary",
-                "it cannot see which replicas follow",
-            ),
-            false => (
-                copies::State::Disconnected,
-                "replica",
-                "that copy cannot take over",
-            ),
-        };
         let remedy = match refusal.contains(NO_LOGIN) {
             true => LOGIN_REMEDY,
             false => "keep a connection free, and let the server keep its socket",
         };
-        let what =
-            format!("The {role} of {service} on {me} refuses its agent, so {effect}: {refusal}");
-        let score = cluster
-            .scores()
-            .get(&*me)
-            .filter(|_| is_primary)
-            .map(ToString::to_string);
-        let report = Report::of(state).with_problem(Advice::new(what, remedy));
-        self.publish(score.as_deref().unwrap_or(NEVER), report, &Hints::default())
+        let effect = is_primary.then_some("it cannot see which replicas follow");
+        self.publish_trouble("refuses its agent", effect, refusal, remedy)
     }
 
-    /// Returns the other resource whose server answers in place of this one's.
-    pub(super) fn occupant(&mut self) -> Option<String> {
+    fn find_occupant(&mut self) -> Option<String> {
         if self.state.silence.is_some() {
             return None;
         }
         let before = self.state.process.and_then(|it| Activity::of(it.id()));
-        let answer = self.client.info(Instant::now() + OCCUPANT);
-        self.unanswered = (answer == Err(Trouble::Late)).then_some((before, OCCUPANT));
-        neighbours::occupant(self.call, &self.settings, answer.ok()?)
+        let answer = self
+            .client
+            .info(Instant::now() + Duration::from_millis(OCCUPANT_MS));
+        self.unanswered = (answer == Err(Trouble::Late)).then_some((before, OCCUPANT_MS));
+        neighbours::occupant(&self.call, &self.settings, answer.ok()?)
     }
 
-    /// The result of an action that must not touch the server of that other resource.
-    pub(super) fn keep_off(&mut self, action: &str, other: &str) -> Result<OcfCode, Failure> {
-        match action {
-            "monitor" => Ok(OcfCode::NotRunning),
-            "notify" | "demote" => Ok(OcfCode::Success),
-            "stop" => {
-                self.withdraw();
-                Ok(OcfCode::Success)
-            }
-            _ => {
-                let socket = self.settings.socket.display();
-                let text = format!("{other} uses {socket} too: give each its own parameter rundir");
-                Err(Failure::new(OcfCode::ErrArgs, text))
-            }
-        }
-    }
-
-    pub(super) fn cluster(&mut self) -> Result<&mut Cluster, String> {
-        let cluster = match self.cluster.take() {
-            Some(cluster) => cluster,
-            None => Cluster::connect(self.call)?,
+    fn check_occupant(&self) -> Result<(), Failure> {
+        let Some(other) = &self.occupant else {
+            return Ok(());
         };
-        Ok(self.cluster.insert(cluster))
-    }
-
-    /// The cluster as it is now.
-    pub(super) fn fresh_cluster(&mut self) -> Result<&mut Cluster, String> {
-        if let Some(known) = &mut self.cluster {
-            known.refresh()?;
-        }
-        self.cluster()
-    }
-
-    pub(super) fn me(&mut self) -> Result<String, String> {
-        Ok(self.cluster()?.me.clone())
-    }
-
-    pub(super) fn is_on_remote_node(&mut self) -> Result<bool, String> {
-        let cluster = self.cluster()?;
-        Ok(cluster.is_remote(&cluster.me))
+        let socket = self.settings.socket.display();
+        let text = format!("{other} uses {socket} too: give each its own parameter rundir");
+        Err(Failure::new(OcfCode::ErrArgs, text))
     }
 
     /// The problem of a server that does not listen on the addresses of its service.
@@ -388,46 +426,9 @@ impl<'c> Instance<'c> {
         ))
     }
 
-    pub(super) fn publish(
-        &mut self,
-        score: &str,
-        mut report: Report,
-        hints: &Hints,
-    ) -> Result<(), String> {
-        if self.state.has_sentinel {
-            sentinel::add_to(&mut report, &self.cluster()?.service());
-        }
-        let (service, me) = (self.cluster()?.service(), self.me()?);
-        if report.state.is_current() && report.problem.is_none() {
-            report.problem = self.lack_of_log(&service, &me);
-        }
-        let is_primary = report.state == copies::State::Primary;
-        let on_cache = self.note_on_cache(&service).filter(|_| is_primary);
-        let on_old_data = self.note_on_old_data(&service, &me);
-        let cluster = self.cluster()?;
-        let on_node = cluster
-            .is_remote(&me)
-            .then(|| cluster.never_promoted_here());
-        let notes = [on_node, on_cache, on_old_data].into_iter().flatten();
-        report.note = notes.reduce(|one, other| {
-            Advice::new(
-                format!("{}. {}", one.what, other.what),
-                format!("{}; {}", one.next, other.next),
-            )
-        });
-        report.for_agents = serde_json::to_value(hints).unwrap_or_default();
-        cluster.set_score(&me, Some(score))?;
-        cluster.report(Some(&report))
-    }
-
-    /// Removes what is known of a copy that does not run.
-    pub(super) fn withdraw(&mut self) {
+    pub(super) fn withdraw(&self) {
         if self.is_replicated() {
-            let withdrawn = self.fresh_cluster().and_then(|cluster| {
-                cluster.set_score(&cluster.me.clone(), None)?;
-                cluster.report(None)
-            });
-            withdrawn.unwrap_or_else(|text| eprintln!("{text}"));
+            log(replicated::withdraw(&self.call));
         }
     }
 }

@@ -1,13 +1,19 @@
 //! Reads and writes the record of the current copies, and what a copy notes about it beside its data.
 
 use super::{LAST_PRIMARY, info::Position, instance::Instance};
-use crate::record::{PROPERTY, Record};
+use crate::{
+    call::Call,
+    cluster::Cluster,
+    replicated::{RECORD, Shell as _},
+};
 use client::time;
+use host::file::Options;
+use replication::{Record, Step};
 use scheduler::view::{Role, View};
 use serde::{Deserialize, Serialize};
-use std::{fs, io::Write as _, path::PathBuf};
+use std::{fs, path::PathBuf};
 
-/// The set in which Debian's agent looks for the last primary. So does ours on a node that has release 0.4.0.
+/// The set in which Debian's agent looks for the last primary.
 const SET_OF_LAST_PRIMARY: &str = "redis_replication";
 
 /// A file beside the data. It goes when the data goes.
@@ -66,29 +72,40 @@ impl From<Note> for StoredNote {
     }
 }
 
-impl Instance<'_> {
-    /// Returns the record, or what stands in for it. It is first brought up to date with whatever has happened without it: the choice
-    /// of a person, the promotion by an earlier release, or the return of an old configuration.
-    pub(super) fn record(&mut self) -> Result<Record, String> {
-        let remembered = self.note().and_then(|it| it.record.parse::<Record>().ok());
-        let remote_primary = self.remote_primary()?;
-        let [own, last] = self.properties();
+/// The names of the properties with the record and with the last primary.
+fn properties(call: &Call) -> [String; 2] {
+    [RECORD, LAST_PRIMARY].map(|end| format!("{}{end}", call.id))
+}
+
+/// Replaces the record that was read last, and names its primary as the last one, unless the cluster has both.
+pub(super) fn store(cluster: &mut Cluster, call: &Call, record: &Record) -> Result<(), String> {
+    let ([own, last], text) = (properties(call), record.to_string());
+    if [cluster.property(&own), cluster.property(&last)] == [Some(&*text), Some(&*record.primary)] {
+        return Ok(());
+    }
+    cluster.swap_properties(&[
+        (&own, &own, &text),
+        (SET_OF_LAST_PRIMARY, &last, &record.primary),
+    ])
+}
+
+impl Instance {
+    /// Returns the record, or what stands in for it. If the last primary has been named without the record, that counts as a person's
+    /// choice.
+    pub(super) fn record_or_stand_in(&mut self) -> Result<Record, String> {
+        let (stored, remote_primary) = (self.record()?, self.remote_primary()?);
+        let [_, last] = properties(&self.call);
         let cluster = self.cluster()?;
-        let stored: Option<Record> = cluster.property(&own).and_then(|it| it.parse().ok());
         let is_name = |it: &&str| !it.is_empty() && !it.contains([' ', '\'', '"']);
         let named = cluster.property(&last).filter(is_name).map(str::to_owned);
-        let primaries = cluster.primaries();
-        let serves = |node: &str| primaries.iter().any(|it| it == node);
-        let now_s = time::now_s().unsigned_abs();
-        let due = match (stored, remembered, remote_primary.or(named)) {
-            (Some(stored), Some(own), _) if own.replaces(&stored, &cluster.me, serves) => own,
-            (Some(stored), _, Some(named))
-                if named != stored.primary && !serves(&stored.primary) =>
+        let chosen = match (stored, remote_primary.or(named)) {
+            (Some(stored), Some(named))
+                if named != stored.primary && !cluster.primaries().contains(&stored.primary) =>
             {
-                Record::chosen(&named, Some(&stored), now_s)
+                Record::chosen(&named, Some(&stored), time::now_s().unsigned_abs())
             }
-            (Some(stored), ..) => return Ok(stored),
-            (None, _, named) => {
+            (Some(stored), _) => return Ok(stored),
+            (None, named) => {
                 return Ok(Record {
                     primary: named.unwrap_or_default(),
                     ..Record::default()
@@ -96,21 +113,21 @@ impl Instance<'_> {
             }
         };
         if !cluster.is_remote(&cluster.me) {
-            self.write(&due)?;
+            self.take_steps(vec![Step::Store(chosen.clone())])?;
         }
-        Ok(due)
+        Ok(chosen)
     }
 
     /// Whether the service has kept a record. Otherwise, anybody may have run the server since the note was written.
     pub(super) fn has_record(&mut self) -> bool {
-        let [own, _] = self.properties();
+        let [own, _] = properties(&self.call);
         let cluster = self.is_replicated().then(|| self.cluster());
         cluster.is_some_and(|it| !it.is_ok_and(|it| it.property(&own).is_none()))
     }
 
-    /// The remote node that serves as the primary. An earlier release may have promoted it, without any record of that.
+    /// The remote node that serves as the primary. No record says so, because a remote node cannot store one.
     fn remote_primary(&mut self) -> Result<Option<String>, String> {
-        let id = &self.call.id;
+        let id = self.call.id.clone();
         let cluster = self.cluster()?;
         let mut primaries = cluster.primaries().into_iter();
         let Some(remote) = primaries.find(|node| cluster.is_remote(node)) else {
@@ -124,26 +141,6 @@ impl Instance<'_> {
         let mut nodes = promoted.flat_map(|it| &it.running_on);
         let serves = nodes.any(|at| view.nodes.get(*at).is_some_and(|it| it.name == remote));
         Ok(serves.then_some(remote))
-    }
-
-    /// The names of the properties with the record and with the last primary.
-    fn properties(&self) -> [String; 2] {
-        [PROPERTY, LAST_PRIMARY].map(|end| format!("{}{end}", self.call.id))
-    }
-
-    /// Replaces the record that was read last, unless the cluster has this one. After success, a majority has stored it.
-    pub(super) fn write(&mut self, record: &Record) -> Result<(), String> {
-        let ([own, last], text) = (self.properties(), record.to_string());
-        let cluster = self.cluster()?;
-        if [cluster.property(&own), cluster.property(&last)]
-            == [Some(&*text), Some(&*record.primary)]
-        {
-            return Ok(());
-        }
-        cluster.swap_properties(&[
-            (&own, &own, &text),
-            (SET_OF_LAST_PRIMARY, &last, &record.primary),
-        ])
     }
 
     fn note_file(&self) -> PathBuf {
@@ -163,7 +160,7 @@ impl Instance<'_> {
     }
 
     /// Notes that this copy is in the record.
-    pub(super) fn remember(&self, record: &Record) {
+    pub(super) fn note_record(&self, record: &Record) {
         self.keep(&Note {
             record: record.to_string(),
             is_in_log: self.note().is_some_and(|it| it.is_in_log),
@@ -179,15 +176,11 @@ impl Instance<'_> {
         else {
             return;
         };
-        let (file, folder) = (self.note_file(), &self.settings.data);
-        let written = owner.run(|| {
-            let new = file.with_extension("new");
-            let mut open = fs::File::create(&new)?;
-            open.write_all(&serde_json::to_vec(note)?)?;
-            open.sync_all()?;
-            fs::rename(&new, &file)?;
-            fs::File::open(folder)?.sync_all()
-        });
+        let file = self.note_file();
+        let draft = file.with_extension("new");
+        let options = Options::synced(0o666).draft(draft.file_name().unwrap_or_default());
+        let written = owner
+            .run(|| host::file::replace(&file, &*serde_json::to_vec(note)?, options).map(drop));
         written.unwrap_or_else(|error| eprintln!("cannot write {}: {error}", file.display()));
     }
 

@@ -23,7 +23,7 @@ pub const EMPTY_SNAPSHOT_BYTES: usize = 256;
 pub(super) const MISSED_LOG: &str =
     "Redis was started with its snapshot, but its append-only file is newer";
 
-impl Instance<'_> {
+impl Instance {
     /// Does some work on the data files, with the rights of the server's user.
     pub(super) fn with_files<T: Send>(
         &self,
@@ -192,7 +192,7 @@ impl Instance<'_> {
 
     /// The other resource or process whose log has the same name.
     fn log_rival(&self) -> Option<String> {
-        neighbours::sharing_log(self.call, &self.settings).or_else(|| {
+        neighbours::sharing_log(&self.call, &self.settings).or_else(|| {
             let files = self.with_files(|it| Ok(it.log_files())).ok()?;
             let own = self.state.process.map(Process::id);
             neighbours::process_with(&files, own).map(|pid| format!("the process {pid}"))

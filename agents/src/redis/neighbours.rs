@@ -12,10 +12,7 @@ use crate::{
 use client::time;
 use ocf_runner::OcfCode;
 use scheduler::Reading;
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 /// An instance of another Redis resource.
 struct Neighbour {
@@ -71,15 +68,9 @@ pub(super) fn sharing_log(call: &Call, own: &Settings) -> Option<String> {
 /// Returns a process that has one of these files open, and is not `own`.
 pub(super) fn process_with(files: &[PathBuf], own: Option<i32>) -> Option<i32> {
     files.first()?;
-    let entries = fs::read_dir("/proc").ok()?.flatten();
-    let mut all = entries.filter_map(|it| it.file_name().to_str()?.parse().ok());
-    all.find(|pid| {
-        let open = fs::read_dir(format!("/proc/{pid}/fd"))
-            .into_iter()
-            .flatten();
-        let mut targets = open.flatten().flat_map(|it| fs::read_link(it.path()));
-        own != Some(*pid) && targets.any(|it| files.contains(&it))
-    })
+    let mut others = host::proc::all().filter(|it| own != Some(it.pid()));
+    let found = others.find(|it| it.open_files().any(|file| files.contains(&file)));
+    Some(found?.pid())
 }
 
 /// A cluster that cannot be asked has no other resources.

@@ -1,5 +1,7 @@
 //! Promotes and demotes the copy on this node, and keeps the record in step with the primary's replicas.
 
+use replication::{Nodes, Record, Score, Step, asynchronous, hang::Verdict};
+
 use super::{
     client::Trouble,
     info::Info,
@@ -8,16 +10,16 @@ use super::{
     rules::{
         Hints,
         divergence::Restart,
+        heirs::Histories as _,
         standing::{self, Replica, Replicas},
     },
     server::NOWHERE,
 };
 use crate::{
     call::Failure,
-    cluster::{Cluster, NEVER},
-    hang,
+    cluster::Cluster,
     programs::{MOMENT, in_seconds},
-    record::{Nodes, Record, wall_ms},
+    replicated::{Shell as _, silence, wall_ms},
     scratch::now_ms,
 };
 use process::remains::Process;
@@ -26,10 +28,6 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
-
-const SCORE: &str = "1000";
-/// The score that the agent of release 0.4.0 gives a replica. It never changes a score that is there.
-const EARLIER_SCORE: &str = "1";
 
 /// A replica confirms its offset once a second, so a newcomer needs this long to show that it has caught up.
 const CONFIRMATION: Duration = Duration::from_millis(1_500);
@@ -40,30 +38,25 @@ const UNPLUGGED_MS: u64 = 30_000;
 /// How long a replica has to say how far it is. Its confirmation counts too, but comes later.
 const QUESTION: Duration = Duration::from_millis(100);
 
-impl Instance<'_> {
-    pub(super) fn promote(&mut self) -> Result<(), Failure> {
+impl Instance {
+    pub(super) fn take_over(&mut self) -> Result<(), Failure> {
         let server = self.process().ok_or("Redis is not running".to_owned())?;
-        let (info, me) = (self.look_in_promotion(server)?, self.me()?);
-        if self.is_on_remote_node()? {
-            self.cluster()?.set_score(&me, Some(NEVER))?;
-            return Err(format!("{me} is a remote node, which cannot record a promotion").into());
-        }
+        let info = self.look_in_promotion(server)?;
         if info.is_primary {
             return Ok(self.lead(info, Occasion::Monitor)?);
         }
-        let last = self.record()?;
+        let last = self.record_or_stand_in()?;
         self.close_like_last_primary(&last)?;
         let mut record = self.claim(&info)?;
         (self.state.served, self.state.has_yielded) = (Some(info.run_id.clone()), false);
-        (self.state.led, self.state.promoted_ms) = (Some(record.to_string()), Some(now_ms()));
+        self.state.promoted_ms = Some(now_ms());
         self.state.save()?;
-        self.remember(&record);
         self.await_log(server, info)?;
         let info = self.end_replication(server)?;
         self.state.refuses_replicas = false;
         record.note_history(&info.position);
         let told = self.report_primary(&info, &Replicas::new());
-        let told = told.and_then(|()| self.store(&record.with_standbys(record.standbys.clone())));
+        let told = told.and_then(|()| self.store_own(record.next()));
         // The next look at this primary does the same.
         told.unwrap_or_else(|text| eprintln!("{text}"));
         Ok(())
@@ -87,34 +80,28 @@ impl Instance<'_> {
     /// Makes this node the primary of the record, if its copy may be promoted.
     fn claim(&mut self, info: &Info) -> Result<Record, String> {
         let (me, until) = (self.me()?, in_seconds(10).min(self.call.after_percent(50)));
-        loop {
-            let scene = self.offer(info, Occasion::BeforePromotion)?;
+        let claimed = self.take_steps_anew(until, |it| {
+            let scene = it.offer(info, Occasion::BeforePromotion)?;
             if !scene.heirs().is_ok_and(|all| all.contains(&me)) {
                 return Err(format!("the copy on {me} may lack writes that another has"));
             }
             let mut new = scene.claim(&me, &info.position, wall_ms());
-            if !self.is_live(info) {
-                new.restart = Restart::with(&new, &self.past(info)).to_string();
+            if !it.is_live(info) {
+                new.restart = Restart::with(&new, &it.past(info)).to_string();
             }
-            match self.write(&new) {
-                Ok(()) => return Ok(new),
-                Err(text) if Instant::now() >= until => return Err(text),
-                Err(_) => thread::sleep(10 * MOMENT),
-            }
-        }
+            Ok(asynchronous::before_promotion(new))
+        })?;
+        claimed.ok_or_else(|| "the promotion has not been recorded".to_owned())
     }
 
-    /// Writes a record in which this copy is the primary.
-    fn store(&mut self, record: &Record) -> Result<(), String> {
-        self.write(record)?;
-        self.state.led = Some(record.to_string());
-        self.remember(record);
-        Ok(())
+    /// Stores a record in which this copy is the primary.
+    fn store_own(&mut self, record: Record) -> Result<(), String> {
+        self.take_steps(Step::record(record)).map(drop)
     }
 
     /// Returns the record for this primary, unless it rightly names another.
     fn own_record(&mut self, info: &Info) -> Result<Option<Record>, String> {
-        let (record, me) = (self.record()?, self.me()?);
+        let (record, me) = (self.record_or_stand_in()?, self.me()?);
         let led = self
             .state
             .led
@@ -163,12 +150,14 @@ impl Instance<'_> {
         if self.is_on_remote_node()? {
             // It serves until a member has caught up.
             self.state.served = Some(info.run_id);
-            let has_heir = hang::heir(self.call, true).is_some_and(State::is_current);
-            let score = if has_heir { NEVER } else { SCORE };
-            return self.publish(score, Report::of(State::Primary), &Hints::default());
+            let score = match silence::judge::<Self>(&self.call, true) {
+                Verdict::Failed => Score::Never,
+                Verdict::LeftAlone => Score::PRIMARY,
+            };
+            return self.publish(score, Report::of(State::Primary), Hints::default());
         }
         let Some(old) = self.own_record(&info)? else {
-            return self.publish(NEVER, Report::of(State::Primary), &Hints::default());
+            return self.publish(Score::Never, Report::of(State::Primary), Hints::default());
         };
         self.state.served = Some(info.run_id.clone());
         if occasion.keeps_clients_waiting(&old) {
@@ -223,13 +212,12 @@ impl Instance<'_> {
             new.serial = wall_ms().max(old.serial + 1);
         }
         self.report_primary(&info, &replicas)?;
-        self.store(&new)?;
-        self.bar_earlier_release(&new.standbys)
+        self.store_own(new)
     }
 
     /// The other copies that run.
     fn replicas(&mut self, occasion: Occasion) -> Result<Replicas, String> {
-        let started = (occasion == Occasion::AfterStart).then(|| self.named("start"));
+        let started = (occasion == Occasion::AfterStart).then(|| self.call.named("start"));
         let cluster = self.cluster()?;
         let (mut addresses, mut reports) = (cluster.all_addresses(), cluster.reports());
         let mut nodes = &started.unwrap_or_default() | &reports.keys().cloned().collect();
@@ -242,24 +230,6 @@ impl Instance<'_> {
             (node, replica)
         });
         Ok(replicas.collect())
-    }
-
-    /// The agent of release 0.4.0 offers any replica for promotion, so the primary sets the scores of those copies.
-    fn bar_earlier_release(&mut self, current: &Nodes) -> Result<(), String> {
-        let cluster = self.cluster()?;
-        let mut earlier = cluster.reports();
-        earlier.retain(|node, it| *node != cluster.me && Hints::of(it).is_none());
-        for node in earlier.keys() {
-            match (
-                current.contains(node),
-                cluster.scores().get(&**node) == Some(&NEVER),
-            ) {
-                (true, true) => cluster.set_score(node, Some(EARLIER_SCORE))?,
-                (false, false) => cluster.set_score(node, Some(NEVER))?,
-                _ => {}
-            }
-        }
-        Ok(())
     }
 
     fn report_primary(&mut self, info: &Info, replicas: &Replicas) -> Result<(), String> {
@@ -283,7 +253,7 @@ impl Instance<'_> {
             lags: standing::lags(info, replicas),
             ..Hints::default()
         };
-        self.publish(SCORE, report, &hints)
+        self.publish(Score::PRIMARY, report, hints)
     }
 
     /// Why the server would refuse a write. It says that when the write is queued, so nothing has to be written.
@@ -310,7 +280,7 @@ impl Instance<'_> {
     }
 
     /// Writes end first, whatever the cluster answers. A server that cannot be told to stop taking them is shut down.
-    pub(super) fn demote(&mut self) -> Result<(), Failure> {
+    pub(super) fn step_down(&mut self) -> Result<(), Failure> {
         let Some(server) = self.process() else {
             self.withdraw();
             return Ok(());
@@ -377,10 +347,12 @@ impl Instance<'_> {
 
     /// Waits until the successor has reached this position, or else all current replicas. It gives up after `patience` without progress.
     fn deliver(&mut self, end: &Info, patience: Duration, until: Instant) -> bool {
-        let (Ok(replicas), Ok(record)) = (self.replicas(Occasion::Monitor), self.record()) else {
+        let (Ok(replicas), Ok(record)) =
+            (self.replicas(Occasion::Monitor), self.record_or_stand_in())
+        else {
             return false;
         };
-        let successors = &self.named("promote") & &record.standbys;
+        let successors = &self.call.named("promote") & &record.standbys;
         let mut awaited = if successors.is_empty() {
             record.standbys
         } else {
@@ -429,9 +401,10 @@ impl Instance<'_> {
     /// even after its own restart, as when the whole cluster stops.
     fn seal(&mut self, last: &Info) -> Result<(), String> {
         let me = self.me()?;
-        let stays = !self.named("stop").contains(&me) && !self.named("promote").is_empty();
+        let stays =
+            !self.call.named("stop").contains(&me) && !self.call.named("promote").is_empty();
         self.fresh_cluster()?;
-        let record = self.record()?;
+        let record = self.record_or_stand_in()?;
         let is_own = record.primary == me && self.state.served.as_ref() == Some(&last.run_id);
         if stays
             || self.state.has_yielded
@@ -442,9 +415,9 @@ impl Instance<'_> {
         {
             return Ok(());
         }
-        let mut sealed = record.with_standbys(record.standbys.clone());
+        let mut sealed = record.next();
         sealed.note_history(&last.position);
         (sealed.is_sealed, sealed.position) = (true, last.position.offset);
-        self.store(&sealed)
+        self.store_own(sealed)
     }
 }

@@ -1,18 +1,19 @@
 //! Has the copy on this node follow the record's primary, or offers it for promotion while there is none.
 
+use replication::{Nodes, Record, Score, Step, score::Candidate};
+
 use super::{
     info::{Info, Position},
     instance::{CONNECTION, Instance},
     rules::{
         Hints,
-        heirs::{Copy, Obstacle, Scene},
+        heirs::{Copy, Histories as _, Obstacle, Scene},
     },
     server::NOWHERE,
 };
 use crate::{
-    cluster::NEVER,
     programs::{MOMENT, in_seconds},
-    record::{Nodes, Record, wall_ms},
+    replicated::{Shell as _, wall_ms},
     scratch::now_ms,
 };
 use client::time;
@@ -22,10 +23,6 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
-
-/// The promotion scores of copies that may be promoted. Of two with the same data, the last primary stays where it is.
-const LAST_PRIMARY: &str = "200";
-const REPLICA: &str = "100";
 
 /// How long a copy waits before a promotion for the others to say how much they have.
 const COMPARISON: Duration = Duration::from_secs(1);
@@ -54,10 +51,10 @@ impl Occasion {
     }
 }
 
-impl Instance<'_> {
+impl Instance {
     pub(super) fn follow(&mut self, mut info: Info, occasion: Occasion) -> Result<(), String> {
         let (me, began) = (self.me()?, Instant::now());
-        let is_hurried = occasion.keeps_clients_waiting(&self.record()?);
+        let is_hurried = occasion.keeps_clients_waiting(&self.record_or_stand_in()?);
         let until = began + if is_hurried { HURRY } else { CONNECTION };
         let may_act = self.may_act(occasion);
         loop {
@@ -72,14 +69,14 @@ impl Instance<'_> {
                     State::CatchingUp
                 };
                 if occasion == Occasion::Monitor || !info.is_syncing || Instant::now() >= until {
-                    return self.publish(NEVER, Report::of(state), &hints);
+                    return self.publish(Score::Never, Report::of(state), hints);
                 }
                 thread::sleep(MOMENT);
                 info = self.client.info(in_seconds(1))?;
                 continue;
             }
             self.state.has_had_keys |= info.has_keys;
-            let mut record = self.record()?;
+            let mut record = self.record_or_stand_in()?;
             let Some(hints) = self.hints_of_primary(&record, occasion)? else {
                 if may_act && !info.is_linked && !info.aims_at(&(NOWHERE[0].to_owned(), 0)) {
                     // Whatever starts on that node next may be empty.
@@ -124,7 +121,7 @@ impl Instance<'_> {
             "mend that, or stop that copy and move its data files away",
         );
         let report = Report::of(State::Disconnected).with_problem(problem);
-        self.publish(NEVER, report, &Hints::default())
+        self.publish(Score::Never, report, Hints::default())
     }
 
     /// What the record's primary says, if it serves. A notification may be newer than its report.
@@ -134,7 +131,7 @@ impl Instance<'_> {
         occasion: Occasion,
     ) -> Result<Option<Hints>, String> {
         let (is_named, me) = (
-            |list| self.named(list).contains(&record.primary),
+            |list| self.call.named(list).contains(&record.primary),
             self.call.meta("on_node"),
         );
         let has_ended = match occasion {
@@ -151,12 +148,12 @@ impl Instance<'_> {
         if has_ended || record.primary == cluster.me || !(serves || has_begun) {
             return Ok(None);
         }
-        let mut hints = report.as_ref().and_then(Hints::of).unwrap_or_default();
+        let mut hints = report.as_ref().map(Hints::of).unwrap_or_default();
         hints.keeps_record |= !serves && !record.chooses(&record.primary);
         Ok(Some(hints))
     }
 
-    /// Keeps the record for a primary that cannot: one on a remote node, one that refuses its agent, or one of release 0.4.0.
+    /// Keeps the record for a primary that cannot: one on a remote node, or one that refuses its agent.
     fn enter_itself(
         &mut self,
         old: Record,
@@ -176,7 +173,9 @@ impl Instance<'_> {
         }
         new.serial = wall_ms().max(old.serial + 1);
         // Another replica may just have changed it. The next look then tries again.
-        Ok(self.write(&new).map_or(old, |()| new))
+        Ok(self
+            .take_steps(vec![Step::Store(new.clone())])
+            .map_or(old, |_| new))
     }
 
     fn is_online(&mut self, node: &str) -> Result<bool, String> {
@@ -218,7 +217,7 @@ impl Instance<'_> {
             self.note_following(record);
         }
         if is_linked && is_recorded {
-            self.remember(record);
+            self.note_record(record);
             let access = self.other_access(primary.is_open);
             report.problem = access
                 .or_else(|| self.deafness(info))
@@ -227,15 +226,15 @@ impl Instance<'_> {
         let has_lasted =
             self.is_live(info) && self.position(info).is_some_and(|it| record.knows(&it));
         let score = if is_recorded && has_lasted {
-            REPLICA
+            Score::of(Candidate::default())
         } else {
-            NEVER
+            Score::Never
         };
         let hints = Hints {
             is_linked,
             ..Hints::default()
         };
-        self.publish(score, report, &hints)
+        self.publish(score, report, hints)
     }
 
     /// Whether this process has followed a primary, or has been one.
@@ -266,18 +265,17 @@ impl Instance<'_> {
             let scene = self.scene(info)?;
             let heirs = scene.heirs();
             let score = match heirs.as_ref().is_ok_and(|all| all.contains(&me)) {
-                true if scene.record.primary == me => LAST_PRIMARY,
-                true => REPLICA,
-                false => NEVER,
+                true => Score::of(Candidate {
+                    was_primary: scene.record.primary == me,
+                    ..Candidate::default()
+                }),
+                false => Score::Never,
             };
             let mut report = Report::of(State::Waiting);
             let service = self.cluster()?.service();
             // Copies that are starting or loading settle by themselves.
             let reports = self.cluster()?.reports();
-            let is_loading = reports
-                .values()
-                .filter_map(Hints::of)
-                .any(|it| it.is_loading);
+            let is_loading = reports.values().any(|it| Hints::of(it).is_loading);
             let is_told = |it: &Obstacle| {
                 occasion == Occasion::Monitor && !is_loading
                     || !matches!(it, Obstacle::Unsettled(_))
@@ -290,7 +288,7 @@ impl Instance<'_> {
                 copy: scene.copies.get(&me).cloned(),
                 ..Hints::default()
             };
-            self.publish(score, report, &hints)?;
+            self.publish(score, report, hints)?;
             let waits = matches!(
                 occasion,
                 Occasion::BeforePromotion | Occasion::AfterLoss | Occasion::AfterStart
@@ -305,17 +303,17 @@ impl Instance<'_> {
 
     /// Whether every other copy that will say how much it has has said it.
     fn has_heard_all(&mut self) -> Result<bool, String> {
-        let lists = ["active", "stop", "start"].map(|list| self.named(list));
+        let lists = ["active", "stop", "start"].map(|list| self.call.named(list));
         let cluster = self.cluster()?;
         let mut others = cluster.reports();
         others.retain(|node, it| {
             *node != cluster.me && will_report(node, &lists) && it.state.is_current()
         });
-        Ok(others.values().all(|it| Hints::of(it).is_none()))
+        Ok(others.is_empty())
     }
 
     fn scene(&mut self, info: &Info) -> Result<Scene, String> {
-        let (record, me) = (self.record()?, self.me()?);
+        let (record, me) = (self.record_or_stand_in()?, self.me()?);
         let noted = self.note().and_then(|it| it.record.parse::<Record>().ok());
         let own = Copy {
             position: self.position(info),
@@ -338,15 +336,12 @@ impl Instance<'_> {
                 .is_none_or(|it| it == "ja" || cib::value::boolean(it) == Some(true)),
             ..Scene::default()
         };
-        let cluster = self.cluster()?;
-        let (mut reports, scores) = (cluster.reports(), cluster.scores());
+        let mut reports = self.cluster()?.reports();
         reports.remove(&me);
         for (node, report) in &reports {
-            match Hints::of(report).map(|it| it.copy) {
-                Some(Some(copy)) => _ = scene.copies.insert(node.clone(), copy),
-                // The agent of release 0.4.0 has only its score.
-                None if scores.get(&**node).is_none_or(|it| *it == NEVER) => {}
-                _ => _ = scene.unsettled.insert(node.clone()),
+            match Hints::of(report).copy {
+                Some(copy) => _ = scene.copies.insert(node.clone(), copy),
+                None => _ = scene.unsettled.insert(node.clone()),
             }
         }
         if !is_sure {
@@ -366,10 +361,10 @@ impl Instance<'_> {
         };
         let others = cluster.reports().into_iter();
         let others = others.filter(|(node, _)| *node != cluster.me && stays(node));
-        let copies = others.filter_map(|(node, report)| Some((node, Hints::of(&report)?.copy?)));
+        let copies = others.filter_map(|(node, report)| Some((node, Hints::of(&report).copy?)));
         let scene = Scene {
             copies: copies.filter(|(_, copy)| !copy.is_remote).collect(),
-            record: self.record()?,
+            record: self.record_or_stand_in()?,
             ..Scene::default()
         };
         Ok(!scene.lasting().is_empty())
@@ -377,7 +372,7 @@ impl Instance<'_> {
 
     /// Adds what only the whole document says.
     fn survey(&mut self, scene: &mut Scene, reported: &Nodes) -> Result<(), String> {
-        let id = &self.call.id;
+        let id = self.call.id.clone();
         let cluster = self.cluster()?;
         let (service, view) = (
             cluster.service(),

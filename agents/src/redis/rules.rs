@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 /// What the instances tell each other in their reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Hints {
+pub(crate) struct Hints {
     /// Of a primary: it enters its replicas in the record. Otherwise they do that themselves.
     pub(super) keeps_record: bool,
     /// Of a primary: how far its replicas are behind, if that is worth telling.
@@ -36,8 +36,7 @@ pub(super) struct Hints {
 }
 
 impl Hints {
-    /// Returns `None` for the report on a copy that the agent of release 0.4.0 runs.
-    pub(super) fn of(report: &Report) -> Option<Self> {
-        serde_json::from_value(report.for_agents.clone()).ok()
+    pub(super) fn of(report: &Report) -> Self {
+        serde_json::from_value(report.for_agents.clone()).unwrap_or_default()
     }
 }

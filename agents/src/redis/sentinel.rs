@@ -30,7 +30,7 @@ pub(super) fn is_connected(client: &Client, until: Instant) -> Result<bool, Trou
     })
 }
 
-impl Instance<'_> {
+impl Instance {
     /// Asks the Redis server whether a Sentinel is connected, and stores the result in `state.has_sentinel`. If the query fails, the
     /// previous result is kept.
     pub(super) fn update_sentinel_connected_flag(&mut self, info: &Info) {

@@ -8,7 +8,7 @@ use crate::{
     call::Failure,
     programs::{self, MOMENT, Owner, in_seconds},
     redis::client::Trouble,
-    scratch, selinux,
+    selinux,
 };
 use process::remains::Process;
 use rustix::fs::{Access, MemfdFlags, access, memfd_create};
@@ -33,7 +33,7 @@ const NAME_BYTES: usize = 15;
 /// How much of the end of the server's log is searched for the reason of a failed start.
 const LOG_BYTES: u64 = 16 << 10;
 
-impl Instance<'_> {
+impl Instance {
     /// The process in the pid file, or the one that the agent has last seen, or the one that answers.
     pub(super) fn process(&mut self) -> Option<Process> {
         let settings = &self.settings;
@@ -45,14 +45,6 @@ impl Instance<'_> {
         let found = found.or_else(known).or_else(answering)?;
         self.state.process = Some(found);
         Some(found)
-    }
-
-    /// Has the daemon run the monitor as soon as the server ends. Otherwise the next regular one finds that.
-    pub(super) fn name_process(&self) {
-        let file = Process::file_for(&self.call.scratch_dir, &self.call.id);
-        if scratch::read::<Option<Process>>(&file) != self.state.process {
-            scratch::write(&file, &self.state.process).unwrap_or_else(|text| eprintln!("{text}"));
-        }
     }
 
     /// Starts the server. A copy may go on loading its data afterwards, because a failover would have to wait for its start.
@@ -103,8 +95,8 @@ impl Instance<'_> {
 pub(super) fn server(settings: &Settings, pid: i32) -> Option<Process> {
     let program = settings.program.file_name()?;
     let expected = program.as_encoded_bytes().iter().take(NAME_BYTES);
-    let name = fs::read(format!("/proc/{pid}/comm")).ok()?;
-    Process::with_id(pid).filter(|_| expected.eq(name.trim_ascii_end()))
+    let name = host::proc::Entry::of(pid).name()?;
+    Process::with_id(pid).filter(|_| expected.eq(name.as_bytes()))
 }
 
 /// Creates the folder for the socket, which a boot removes, and removes what would keep the server from starting.

@@ -5,10 +5,11 @@ use crate::{
     call::Failure,
     hang::{self, Activity},
     programs::{self, MOMENT, in_seconds, signal},
+    replicated::{Shell as _, log, silence},
 };
-use ocf_runner::OcfCode;
 use process::remains::Process;
 use protocol::copies::State;
+use replication::hang::{Verdict, Wait};
 use rustix::process::Signal;
 use std::{
     thread,
@@ -17,9 +18,10 @@ use std::{
 
 pub(super) const SILENT: &str = "Redis does not answer";
 /// The time between two looks at a server for which an action waits.
-const LOOK: Duration = Duration::from_millis(250);
+const LOOK_MS: u64 = 250;
+const LOOK: Duration = Duration::from_millis(LOOK_MS);
 
-impl Instance<'_> {
+impl Instance {
     /// Asks the server. One that is busy has most of the action's time, and one that does nothing has the `hang_timeout`.
     pub(super) fn look(&mut self, server: Process) -> Result<Info, Trouble> {
         if self.is_given_up(server) && !self.call.is_recurring() {
@@ -31,7 +33,12 @@ impl Instance<'_> {
             .state
             .silence
             .is_some_and(|it| it.has_heir || Activity::stands_still(it.activity, activity()));
-        let (mut before, mut still) = self.unanswered.take().unwrap_or_default();
+        let (mut before, waited_ms) = self.unanswered.take().unwrap_or_default();
+        let mut wait = Wait::new(
+            Some(silence::timeout_ms(&self.call)),
+            waited_ms + silence::busy_ms(&self.call),
+        );
+        wait.note_silence(waited_ms, false);
         let mut question = self.client.begin(&[]);
         for looks in 1.. {
             match self.client.info_from(&question, Instant::now() + LOOK) {
@@ -45,24 +52,17 @@ impl Instance<'_> {
                     return answer;
                 }
             }
-            // The looks are counted, because the clock also runs while the whole machine is paused.
             let now = activity();
-            still = match Activity::stands_still(before, now) {
-                true => still + LOOK,
-                false => LOOK,
-            };
+            wait.note_silence(LOOK_MS, Activity::stands_still(before, now));
             before = now;
-            let is_late = Instant::now() >= self.call.after_percent(85);
-            if still >= self.hang_timeout || is_late || still_hangs && looks > 1 {
+            // On a busy machine, a look takes longer than it counts.
+            if wait.is_over() || silence::busy_ms(&self.call) == 0 || still_hangs && looks > 1 {
                 break;
             }
         }
         self.state.silence.get_or_insert_default().activity = activity();
         if self.is_replicated() && !self.is_taken_for_primary() {
-            // The new score makes the cluster decide anew, which may cancel this operation.
-            let told = self.state.save();
-            let told = told.and_then(|()| self.fresh_cluster().and_then(hang::give_way));
-            told.unwrap_or_else(|text| eprintln!("{text}"));
+            log(self.state.save().and_then(|()| self.give_way()));
         }
         Err(Trouble::Late)
     }
@@ -88,13 +88,9 @@ impl Instance<'_> {
     /// The result of a monitor for a silent server.
     pub(super) fn verdict(&mut self) -> Failure {
         let is_primary = self.is_taken_for_primary();
-        let has_heir = hang::heir(self.call, is_primary).is_some_and(State::is_current);
-        self.state.silence.get_or_insert_default().has_heir = has_heir;
-        match (has_heir, is_primary) {
-            (false, _) => hang::left_alone(SILENT, is_primary),
-            (true, true) => Failure::new(OcfCode::FailedPromoted, SILENT),
-            (true, false) => Failure::new(OcfCode::ErrGeneric, SILENT),
-        }
+        let verdict = silence::judge::<Self>(&self.call, is_primary);
+        self.state.silence.get_or_insert_default().has_heir = verdict == Verdict::Failed;
+        silence::result(verdict, SILENT, is_primary)
     }
 
     /// Asks the server to shut down. Kills it if it hangs or refuses, and another copy has the data. Returns whether it has ended by
@@ -157,7 +153,9 @@ impl Instance<'_> {
 
 /// Kills the server and its children. Returns whether it has ended within a second.
 fn kill(server: Process) -> Result<bool, String> {
-    let below = process::below(server.id()).into_iter().map(|(pid, _)| pid);
+    let below = host::proc::below(server.id())
+        .into_iter()
+        .map(|(pid, _)| pid);
     for pid in [server.id()].into_iter().chain(below) {
         signal(pid, Signal::KILL);
     }

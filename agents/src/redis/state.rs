@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct State {
+pub(crate) struct State {
     /// The server, in case its pid file gets lost.
     pub(super) process: Option<Process>,
     /// The agent has not started it, so it lacks the agent's socket.

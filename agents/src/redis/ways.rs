@@ -3,6 +3,7 @@
 //! The node's name comes first, because it may stand for a network of its own. Without a name service, the cluster's addresses do.
 
 use super::{info::Info, instance::Instance};
+use crate::replicated::Shell as _;
 use std::{
     net::{TcpStream, ToSocketAddrs as _},
     sync::mpsc,
@@ -15,7 +16,7 @@ const PATIENCE: Duration = Duration::from_millis(200);
 
 pub(super) type Way = (String, u16);
 
-impl Instance<'_> {
+impl Instance {
     /// The way to a node's copy. It stays the same during an operation.
     pub(super) fn way_to(&mut self, node: &str) -> Way {
         if let Some(known) = self.ways.get(node) {

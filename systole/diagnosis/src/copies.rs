@@ -5,8 +5,8 @@ use cib::{
     Element,
     agents::{Agent, Capability},
 };
-use ocf_agents::postgresql;
 use protocol::copies::{self, Report, State};
+use replication::{Record, record::PROPERTY};
 use scheduler::view::{Node, Resource, Role, View};
 use serde::{Serialize, Serializer, ser::SerializeMap as _};
 use std::{collections::BTreeMap, fmt};
@@ -75,8 +75,8 @@ pub(crate) fn lacking_standbys(
         in_service::role_of(it) == Role::Promoted && nodes.any(|node| is_stuck(it, node))
     });
     let blocked = stuck.filter_map(|primary| {
-        let record = property(document, &format!("{}{}", primary.name, postgresql::RECORD))?;
-        let mut missing = postgresql::complete_copies(record);
+        let record = property(document, &format!("{}{PROPERTY}", primary.name))?;
+        let mut missing = Vec::from_iter(record.parse::<Record>().ok()?.copies().cloned());
         let instances = servers().filter(|it| it.name == primary.name);
         for node in instances.flat_map(|it| in_service::serves_on(view, it)) {
             missing.retain(|name| *name != node.name);

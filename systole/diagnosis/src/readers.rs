@@ -5,12 +5,15 @@ use cib::{
     Element,
     agents::{Agent, Capability},
 };
-use protocol::copies::{READABLE, READERS_ON_PRIMARY, READERS_ON_STANDBY};
+use replication::readers::{self, ATTRIBUTE, Copy};
 use scheduler::view::{Role, View};
 
 /// Gives each copy that has such a score the one for its role in this document.
 pub(crate) fn follow_roles(cib: &mut Element, now_s: i64) {
-    let is_score = |it: &Element| it.attr("name").is_some_and(|name| name.ends_with(READABLE));
+    let is_score = |it: &Element| {
+        it.attr("name")
+            .is_some_and(|name| name.ends_with(ATTRIBUTE))
+    };
     // Reading a large document takes a while.
     if !cib
         .child("status")
@@ -24,18 +27,19 @@ pub(crate) fn follow_roles(cib: &mut Element, now_s: i64) {
         .iter()
         .filter(|it| Agent::named(&it.agent).has(Capability::ReportsCopies));
     for copy in copies {
-        let name = format!("{}{READABLE}", copy.name);
-        let score = match copy.role {
-            Role::Promoted => READERS_ON_PRIMARY,
-            _ => READERS_ON_STANDBY,
-        };
+        let name = format!("{}{ATTRIBUTE}", copy.name);
+        let score = readers::score(match copy.role {
+            Role::Promoted => Copy::Primary,
+            // A copy that has a score is up to date.
+            _ => Copy::Standby { lag_bytes: 0 },
+        });
         for node in copy.running_on.iter().filter_map(|at| view.nodes.get(*at)) {
             if node
                 .attributes
                 .iter()
-                .any(|it| it.name == name && it.value != score)
+                .any(|it| it.name == name && Some(&*it.value) != score)
             {
-                set_attribute(cib, &node.name, &name, Some(score));
+                set_attribute(cib, &node.name, &name, score);
             }
         }
     }

@@ -143,24 +143,24 @@ impl fmt::Display for Obstacle {
 
 #[cfg(test)]
 mod tests {
-    use ocf_agents::data::{Data, data};
+    use cib::data::Keeps;
 
     #[test]
     fn only_known_agents_are_taken_to_have_no_data() {
         for (agent, expected) in [
-            ("ocf:systole:vip", Data::Absent),
-            ("systemd:haproxy.service", Data::Absent),
-            ("systemd:unbound", Data::Unknown),
-            ("lsb:nginx-uploads", Data::Unknown),
-            ("ocf:heartbeat:anything", Data::Unknown),
-            ("systemd:postgresql@15-main", Data::Assumed),
-            ("systemd:srv.mount", Data::Assumed),
-            ("ocf:heartbeat:Filesystem", Data::Assumed),
-            ("ocf:heartbeat:VirtualDomain", Data::Assumed),
-            ("ocf:own:vip", Data::Assumed),
-            ("", Data::Assumed),
+            ("ocf:systole:vip", Keeps::Nothing),
+            ("systemd:haproxy.service", Keeps::Nothing),
+            ("systemd:unbound", Keeps::Unknown),
+            ("lsb:nginx-uploads", Keeps::Unknown),
+            ("ocf:heartbeat:anything", Keeps::Unknown),
+            ("systemd:postgresql@15-main", Keeps::Data),
+            ("systemd:srv.mount", Keeps::Data),
+            ("ocf:heartbeat:Filesystem", Keeps::Data),
+            ("ocf:heartbeat:VirtualDomain", Keeps::Data),
+            ("ocf:own:vip", Keeps::Data),
+            ("", Keeps::Data),
         ] {
-            assert_eq!(data(agent), expected, "{agent}");
+            assert_eq!(Keeps::of(agent), expected, "{agent}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! What the instances tell each other, and the words for a database that has no primary.
 
-use crate::record::Record;
 use protocol::copies::{Advice, Report};
+use replication::Record;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -101,7 +101,7 @@ fn cause(service: &str, record: &Record, present: &BTreeMap<String, Hints>) -> (
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::tests::{nodes, record};
+    use crate::replicated::tests::{nodes, record};
 
     #[test]
     fn the_advice_names_the_nodes_that_would_help_and_the_newest_copy() {

@@ -53,14 +53,6 @@ impl Position {
         self.0.get(&domain).map_or(0, |it| it.sequence)
     }
 
-    /// Whether this position is at or beyond the other one in every domain.
-    pub(crate) fn covers(&self, other: &Self) -> bool {
-        other.0.values().all(|theirs| {
-            let own = self.0.get(&theirs.domain);
-            own.is_some_and(|own| own == theirs || own.sequence > theirs.sequence)
-        })
-    }
-
     pub(crate) fn advance(&mut self, gtid: Gtid) {
         if self.sequence_in(gtid.domain) <= gtid.sequence {
             self.0.insert(gtid.domain, gtid);
@@ -69,6 +61,16 @@ impl Position {
 
     pub(crate) fn gtids(&self) -> impl Iterator<Item = Gtid> + '_ {
         self.0.values().copied()
+    }
+}
+
+/// One position covers another if it is at or beyond that one in every domain.
+impl replication::Position for Position {
+    fn covers(&self, other: &Self) -> bool {
+        other.0.values().all(|theirs| {
+            let own = self.0.get(&theirs.domain);
+            own.is_some_and(|own| own == theirs || own.sequence > theirs.sequence)
+        })
     }
 }
 
@@ -119,6 +121,7 @@ impl History {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use replication::Position as _;
 
     #[test]
     fn a_position_covers_another_only_in_every_domain() {

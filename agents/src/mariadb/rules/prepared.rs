@@ -4,6 +4,7 @@
 //! can have the GTID of an `XA COMMIT` without its rows, or that of an `XA PREPARE` without the transaction.
 
 use super::gtid::Position;
+use replication::Position as _;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

@@ -1,90 +1,47 @@
-//! Decides whether a copy may be promoted, and which transactions it has to fetch first.
+//! Tells the engine what GTIDs mean for a successor, and decides when a lineage ends.
 
 use super::gtid::{History, Position};
-use crate::record::{Nodes, Record};
+use replication::{
+    Nodes, Record,
+    wait_any::{self, Need, Obstacle, Successor},
+};
 use std::collections::BTreeMap;
 
-/// Why a copy cannot be promoted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Obstacle {
-    /// The record does not name the copy.
-    NotCurrent,
-    /// This acknowledger does not say how far it is, and it may be the only replica with some acknowledged commits.
-    Unheard(String),
-    /// No copy at hand has reached this position.
-    Missing(Position),
-}
-
-/// The other nodes that a successor asks for their positions. `own` is how far the successor has received.
-pub(crate) fn to_ask(me: &str, record: &Record, own: &Position) -> Nodes {
-    let others = &record.acknowledgers - &Nodes::from([me.to_owned()]);
-    let is_decided = record.is_sealed || others.is_empty();
-    match record.primary == me || is_decided && own.covers(&Position::read(&record.gtid)) {
-        true => Nodes::new(),
-        false => &others | &Nodes::from([record.primary.clone()]),
-    }
-}
-
-/// The position up to which a successor must have all transactions. `heard` is how far the nodes of [`to_ask`] have received.
-pub(crate) fn due(
+/// What a successor at `own` needs. `ask` returns how far some other nodes have received.
+pub(crate) fn need<E>(
     me: &str,
     record: &Record,
-    heard: &BTreeMap<String, Position>,
-) -> Result<Position, Obstacle> {
-    if !record.holds(me) {
-        return Err(Obstacle::NotCurrent);
-    }
-    let mut due = Position::read(&record.gtid);
-    if record.primary == me || record.is_sealed {
-        return Ok(due);
-    }
-    let witnesses = match heard.contains_key(&record.primary) {
-        true => vec![&record.primary],
-        false => Vec::from_iter(record.acknowledgers.iter().filter(|node| *node != me)),
-    };
-    for node in witnesses {
-        let position = heard.get(node).ok_or(Obstacle::Unheard(node.clone()))?;
-        // A transaction of any other server is older than the record's position, or belongs to a copy that has diverged.
-        let gtids = position.gtids();
-        let of_primary = gtids.filter(|it| it.server.to_string() == record.history);
-        of_primary.for_each(|gtid| due.advance(gtid));
-    }
-    Ok(due)
-}
-
-/// The node from which a successor at `own` fetches the transactions up to `due`, if it lacks any.
-pub(crate) fn source<'h>(
     own: &Position,
-    due: &Position,
-    heard: &'h BTreeMap<String, Position>,
-) -> Result<Option<&'h String>, Obstacle> {
-    if own.covers(due) {
-        return Ok(None);
-    }
-    let ahead = heard.iter().find(|(_, position)| position.covers(due));
-    let found = ahead.map(|(node, _)| Some(node));
-    found.ok_or_else(|| Obstacle::Missing(due.clone()))
+    ask: impl FnOnce(&Nodes) -> Result<BTreeMap<String, Position>, E>,
+) -> Result<Result<Need<Position>, Obstacle<Position>>, E> {
+    let recorded = &Position::read(&record.gtid);
+    let successor = Successor {
+        me,
+        record,
+        recorded,
+        own,
+    };
+    Ok(successor.need(&ask(&successor.to_ask())?, |due, other| {
+        let of_primary = other
+            .gtids()
+            .filter(|it| it.server.to_string() == record.history);
+        of_primary.for_each(|gtid| due.advance(gtid));
+    }))
 }
 
-/// The record of a new primary, which is the only current copy until a replica has caught up with it. The acknowledgers stay, because
-/// nothing shows that they have disconnected.
-pub(crate) fn claim(me: &str, old: &Record, new: Primary) -> Record {
+/// The record of a new primary.
+pub(crate) fn claim(me: &str, old: &Record, new: &Primary, wall_ms: u64) -> Record {
     let breaks = new.has_unlogged_changes || old.primary == me && is_reset(old, &new.history);
     Record {
-        primary: me.to_owned(),
-        acknowledgers: &old.acknowledgers - &Nodes::from([me.to_owned()]),
-        timeline: old.timeline.saturating_add(1),
         lineage: old.lineage + u64::from(breaks),
         system: new.system,
         port: new.port,
         history: new.server_id.to_string(),
-        gtid: new.position.to_string(),
         mark: new
             .history
             .oldest_server_besides(new.server_id)
             .unwrap_or(0),
-        is_sealed: false,
-        ..old.with_standbys(Nodes::new())
+        ..wait_any::claim(me, old, &new.position, wall_ms)
     }
 }
 
@@ -125,7 +82,7 @@ pub(crate) fn truncates(me: &str, last: &Record, record: &Record) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::tests::{nodes, record};
+    use crate::replicated::tests::{nodes, record};
 
     /// The primary `a` has the server id 7.
     fn three() -> Record {
@@ -137,41 +94,57 @@ mod tests {
         }
     }
 
-    fn heard(all: &[(&str, &str)]) -> BTreeMap<String, Position> {
-        let read = |(node, position): &(&str, &str)| (node.to_string(), Position::read(position));
-        all.iter().map(read).collect()
+    /// The position that a successor must reach, and the node from which it fetches.
+    fn need_of(
+        me: &str,
+        record: &Record,
+        own: &str,
+        heard: &[(&str, &str)],
+    ) -> Result<(String, Option<String>), Obstacle<Position>> {
+        let ask = |asked: &Nodes| {
+            let answers = heard.iter().filter(|(node, _)| asked.contains(*node));
+            Ok::<_, ()>(
+                answers
+                    .map(|(node, at)| (node.to_string(), Position::read(at)))
+                    .collect(),
+            )
+        };
+        let need = need(me, record, &Position::read(own), ask).unwrap()?;
+        Ok((need.due.to_string(), need.source))
     }
 
     #[test]
     fn a_successor_fetches_what_only_another_replica_has_acknowledged() {
-        let (own, heard) = (Position::read("0-7-20"), heard(&[("c", "0-7-25")]));
-        assert_eq!(to_ask("b", &three(), &own), nodes("a c"));
-        let due = due("b", &three(), &heard).unwrap();
-        assert_eq!(due, Position::read("0-7-25"));
-        assert_eq!(source(&own, &due, &heard), Ok(Some(&"c".to_owned())));
+        let need = need_of("b", &three(), "0-7-20", &[("c", "0-7-25")]);
+        assert_eq!(need, Ok(("0-7-25".to_owned(), Some("c".to_owned()))));
     }
 
     #[test]
     fn a_silent_acknowledger_bars_a_standby_unless_the_primary_tells_its_end() {
         let unheard = Err(Obstacle::Unheard("c".to_owned()));
-        assert_eq!(due("b", &three(), &heard(&[])), unheard);
-        assert!(due("a", &three(), &heard(&[])).is_ok());
-        assert!(due("b", &three(), &heard(&[("a", "0-7-30")])).is_ok());
+        assert_eq!(need_of("b", &three(), "0-7-10", &[]), unheard);
+        assert!(need_of("a", &three(), "0-7-10", &[]).is_ok());
+        assert!(need_of("b", &three(), "0-7-10", &[("a", "0-7-30")]).is_ok());
         let sealed = Record {
             is_sealed: true,
             ..three()
         };
-        assert_eq!(due("b", &sealed, &heard(&[])), Ok(Position::read("0-7-10")));
-        assert_eq!(due("d", &sealed, &heard(&[])), Err(Obstacle::NotCurrent));
+        assert_eq!(
+            need_of("b", &sealed, "0-7-10", &[]),
+            Ok(("0-7-10".to_owned(), None))
+        );
+        assert_eq!(
+            need_of("d", &sealed, "0-7-10", &[]),
+            Err(Obstacle::NotCurrent)
+        );
     }
 
     #[test]
     fn nothing_is_fetched_from_a_diverged_copy_and_a_restored_copy_is_not_promoted() {
-        let diverged = heard(&[("c", "0-3-99")]);
-        let due = due("b", &three(), &diverged).unwrap();
-        assert_eq!(due, Position::read("0-7-10"));
-        let restored = source(&Position::read("0-7-4"), &due, &BTreeMap::new()).err();
-        assert_eq!(restored, Some(Obstacle::Missing(due)));
+        let need = need_of("b", &three(), "0-7-10", &[("c", "0-3-99")]);
+        assert_eq!(need, Ok(("0-7-10".to_owned(), None)));
+        let restored = need_of("b", &three(), "0-7-4", &[("c", "0-7-4")]);
+        assert_eq!(restored, Err(Obstacle::Missing(Position::read("0-7-10"))));
     }
 
     #[test]
@@ -185,7 +158,7 @@ mod tests {
                 history: History::read(history),
                 has_unlogged_changes: false,
             };
-            claim(me, old, new)
+            claim(me, old, &new, 0)
         };
         let record = promoted("b", &three(), "0-6-1,0-7-10", 8);
         assert!(continues(&three(), &record) && record.mark == 6);

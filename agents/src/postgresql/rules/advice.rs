@@ -1,7 +1,8 @@
 //! Puts into words why a database has no primary, and why a standby does not replay.
 
-use super::{record::Record, replay::Cause};
+use super::replay::Cause;
 use protocol::copies::{Advice, Report};
+use replication::Record;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, path::PathBuf};
 
@@ -179,10 +180,8 @@ pub(crate) fn stopped_replay(service: &str, node: &str, cause: Cause, log: &str)
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        super::record::tests::{nodes, record},
-        *,
-    };
+    use super::*;
+    use crate::replicated::tests::{nodes, record};
 
     #[test]
     fn without_a_record_the_last_primary_is_the_newest_unless_it_has_missed_one() {

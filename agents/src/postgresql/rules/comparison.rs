@@ -1,19 +1,20 @@
-//! Compares how much of the log the standbys have, before one of them is promoted.
-//!
-//! The record says that a standby has every acknowledged commit, but not that its disk has kept them. One that has run all along can only
-//! lack what was never acknowledged. One that has been started since may be a snapshot, and nothing but another copy can show that.
+//! Has the engine compare how much of the log the standbys have, before one of them is promoted.
 
-use super::{advice::Hints, record::Record};
+use super::advice::Hints;
+use replication::{
+    Position, Record,
+    wait_all::{self, Peer, Rank},
+};
 use std::collections::BTreeMap;
 
-/// Where a standby stands among the copies that run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Rank {
-    First,
-    /// It is complete, but another standby that can be promoted has more.
-    Outrun,
-    /// Another copy has more, which may be acknowledged commits.
-    Doubtful,
+/// A timeline, and the end of a copy's log on it.
+struct End(u32, u64);
+
+/// What a copy has of an earlier timeline beyond the beginning of a later one was never acknowledged.
+impl Position for End {
+    fn covers(&self, other: &Self) -> bool {
+        (self.0, self.1) >= (other.0, other.1)
+    }
 }
 
 /// `own`: the timeline and the end of this copy's log. `has_followed`: it has caught up with a primary since it was started.
@@ -24,24 +25,28 @@ pub(crate) fn rank(
     has_followed: bool,
     others: &BTreeMap<String, Hints>,
 ) -> Rank {
-    let mut ahead = others.iter().filter(|(_, hints)| {
+    let peers = others.iter().filter_map(|(node, hints)| {
         // A later timeline than the record's is that of a promotion by hand.
-        let reached = hints.reached.filter(|it| it.0 <= record.timeline);
-        reached.is_some_and(|(timeline, at)| (timeline, hints.received.unwrap_or(at)) > own)
+        let (timeline, at) = hints.reached.filter(|it| it.0 <= record.timeline)?;
+        let peer = Peer {
+            received: End(timeline, hints.received.unwrap_or(at)),
+            is_candidate: hints.is_candidate,
+        };
+        Some((node.clone(), peer))
     });
-    let is_rival =
-        |(node, hints): (&String, &Hints)| hints.is_candidate && record.standbys.contains(node);
-    match has_followed {
-        _ if record.primary == me => Rank::First,
-        true if ahead.any(is_rival) => Rank::Outrun,
-        false if ahead.next().is_some() => Rank::Doubtful,
-        _ => Rank::First,
-    }
+    wait_all::rank(
+        me,
+        record,
+        &End(own.0, own.1),
+        has_followed,
+        &peers.collect(),
+    )
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{super::record::tests::record, *};
+    use super::*;
+    use crate::replicated::tests::record;
 
     fn other(reached: (u32, u64), received: Option<u64>) -> Hints {
         Hints {

@@ -1,6 +1,6 @@
 //! Judges the copy on this node: whether it is of the cluster's database, may be promoted, and can follow the primary.
 
-use super::record::{Nodes, Record};
+use replication::{Nodes, Record, wait_all};
 
 /// The timelines before one, each with the position at which it ended.
 pub(crate) type History = Vec<(u32, u64)>;
@@ -78,8 +78,7 @@ pub(crate) fn standing(me: &str, record: &Record, copy: Option<&Copy>) -> Standi
 pub(crate) fn is_complete(me: &str, record: &Record, copy: &Copy, received: u64) -> bool {
     let was_promoted_by_hand = copy.timeline > record.timeline && record.primary != me;
     standing(me, record, Some(copy)) == Standing::Related
-        && record.holds(me)
-        && received >= record.position
+        && wait_all::is_current(me, record, received)
         && !was_promoted_by_hand
         && (!copy.has_target || record.chooses(me))
 }
@@ -91,12 +90,22 @@ pub(crate) fn has_ended_short(copy: &Copy, due: u64) -> bool {
 
 /// The record with which a complete copy becomes the primary. `present`: the nodes whose instances run and know of no gap in
 /// their copies.
-pub(crate) fn claim(me: &str, record: &Record, copy: &Copy, present: &Nodes, port: u16) -> Record {
+pub(crate) fn claim(
+    me: &str,
+    record: &Record,
+    copy: &Copy,
+    present: &Nodes,
+    port: u16,
+    wall_ms: u64,
+) -> Record {
     // This copy has never heard of the last primary's timeline, and would give that number to another history.
     let is_number_taken = record.primary != me && copy.next_timeline <= record.timeline;
-    let stays = |node: &&String| *node != me && record.holds(node) && !is_number_taken;
+    let present = if is_number_taken {
+        &Nodes::new()
+    } else {
+        present
+    };
     Record {
-        primary: me.to_owned(),
         lineage: record.lineage + u64::from(is_number_taken),
         timeline: match copy.is_primary {
             true => copy.timeline,
@@ -105,7 +114,7 @@ pub(crate) fn claim(me: &str, record: &Record, copy: &Copy, present: &Nodes, por
         system: copy.system,
         port,
         archived: 0,
-        ..record.with_standbys(present.iter().filter(stays).cloned().collect())
+        ..wait_all::claim(me, record, present, wall_ms)
     }
 }
 
@@ -122,7 +131,7 @@ pub(crate) fn confirm(me: &str, record: &Record, copy: &Copy, port: u16) -> Opti
     };
     Some(match actual == *record {
         true => actual,
-        false => actual.with_standbys(record.standbys.clone()),
+        false => actual.next(),
     })
 }
 
@@ -177,10 +186,8 @@ pub(crate) fn position(text: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        super::record::tests::{nodes, record},
-        *,
-    };
+    use super::*;
+    use crate::replicated::tests::{nodes, record};
 
     fn copy() -> Copy {
         Copy {
@@ -267,7 +274,7 @@ mod tests {
     #[test]
     fn a_promotion_must_reach_what_was_acknowledged() {
         assert!(!has_ended_short(&copy(), 500) && has_ended_short(&copy(), 501));
-        let without = |node| record().without_short_copy(node, 1500);
+        let without = |node| wait_all::without_short_copy(&record(), node, 1500);
         assert!(!is_complete("b", &without("b"), &copy(), 9000));
         assert!(is_complete("c", &without("b"), &copy(), 1200));
         assert!(!is_complete("a", &without("a"), &copy(), 1200));
@@ -278,21 +285,21 @@ mod tests {
         let choice = Record::chosen("c", Some(&record()), 60);
         assert!(is_complete("c", &choice, &copy(), 0));
         assert!(!is_complete("a", &choice, &copy(), 9000));
-        let claimed = claim("c", &choice, &copy(), &nodes("a b c"), 5432);
+        let claimed = claim("c", &choice, &copy(), &nodes("a b c"), 5432, 0);
         assert_eq!((claimed.system, &claimed.standbys), (77, &nodes("")));
         assert_eq!(standing("a", &claimed, Some(&copy())), Standing::Unusable);
     }
 
     #[test]
     fn a_promotion_keeps_the_complete_copies_that_run() {
-        let claimed = claim("b", &record(), &copy(), &nodes("b c d"), 5433);
+        let claimed = claim("b", &record(), &copy(), &nodes("b c d"), 5433, 0);
         let expected = "primary=b standbys=c lineage=50 timeline=3 serial=10 position=1000 system=77 port=5433";
         assert_eq!(claimed.to_string(), expected);
 
         // b dies before c has heard of timeline 3.
-        let second = claim("c", &claimed, &copy(), &nodes("b c"), 5432);
+        let second = claim("c", &claimed, &copy(), &nodes("b c"), 5432, 0);
         assert_eq!((second.lineage, second.standbys), (51, nodes("")));
-        let again = claim("b", &claimed, &copy(), &nodes("b c"), 5432);
+        let again = claim("b", &claimed, &copy(), &nodes("b c"), 5432, 0);
         assert_eq!((again.lineage, again.standbys), (50, nodes("c")));
     }
 

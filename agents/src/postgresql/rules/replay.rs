@@ -1,5 +1,6 @@
 //! Judges a standby by what it replays. It goes on receiving and confirming the log when its replay has stopped.
 
+use replication::score;
 use serde::{Deserialize, Serialize};
 
 /// A replay that has work and does not move for this long has stopped.
@@ -8,12 +9,6 @@ const STOPPED_MS: u64 = 5_000;
 const SUSPECT_MS: u64 = 1_000;
 /// The longest header of a page of the log.
 const HEADER_BYTES: u64 = 40;
-
-/// The promotion scores of a standby with nothing left to replay, and of one whose replay does not move. Each loses a point when
-/// its backlog doubles, up to [`MOST_POINTS`].
-const READY: u32 = 100;
-const HELD_UP: u32 = 45;
-const MOST_POINTS: u32 = 30;
 
 /// What the process that replays the log is waiting for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -143,14 +138,12 @@ impl Replay {
         self.sample.wait == Wait::Readers
     }
 
-    /// The promotion score of a complete copy. It changes only with the lag in the report, so that the scheduler runs no more often.
-    pub(crate) fn score(&self) -> u32 {
-        let doublings = (self.backlog_bytes >> 19).checked_ilog2().unwrap_or(0);
-        let best = match self.stop().is_some() || self.still_ms >= SUSPECT_MS {
-            true => HELD_UP,
-            false => READY,
-        };
-        best - doublings.min(MOST_POINTS)
+    /// What the promotion score of a complete copy depends on.
+    pub(crate) fn progress(&self) -> score::Replay {
+        match self.stop().is_some() || self.still_ms >= SUSPECT_MS {
+            true => score::Replay::HeldUp(self.backlog_bytes),
+            false => score::Replay::Moving(self.backlog_bytes),
+        }
     }
 
     /// A promotion is asked for only at the end of the log, because PostgreSQL removes whatever lies beyond its new timeline.
@@ -218,7 +211,10 @@ mod tests {
             ..behind(Wait::Log)
         };
         let replay = after(60_000, half);
-        assert_eq!((replay.stop(), replay.score()), (None, READY));
+        assert_eq!(
+            (replay.stop(), replay.progress()),
+            (None, score::Replay::Moving(0))
+        );
         assert_eq!(replay.before_promotion(false), Step::Promote);
     }
 
@@ -227,7 +223,10 @@ mod tests {
         let score = |ms, bytes: u64| {
             let mut sample = behind(Wait::Other);
             sample.received = sample.replayed + bytes;
-            after(ms, sample).score()
+            replication::Score::of(score::Candidate {
+                replay: after(ms, sample).progress(),
+                ..score::Candidate::default()
+            })
         };
         let best_first = [
             score(0, 1000),

@@ -6,8 +6,8 @@
 use super::{
     advice::Hints,
     copy::{self, Copy, Standing},
-    record::Record,
 };
+use replication::Record;
 use std::collections::BTreeMap;
 
 /// Returns the position that the copy's log must reach if it is to go on as the primary, or `None` if it has to start as a standby.

@@ -2,10 +2,10 @@
 
 use super::{
     archive,
-    record::Nodes,
     synchronous::{self, Sender},
 };
-use crate::record;
+use crate::replicated;
+use replication::Nodes;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -55,7 +55,7 @@ pub(crate) fn lags(
         let reached = replayed.or_else(|| idle.get(&synchronous::slot(node))?.position)?;
         Some((
             node.clone(),
-            record::told_lag(position.saturating_sub(reached))?,
+            replicated::told_lag(position.saturating_sub(reached))?,
         ))
     });
     lags.collect()
@@ -113,7 +113,7 @@ mod tests {
     fn the_slot_of_an_absent_node_stays_but_that_of_a_removed_one_does_not() {
         let slots = idle(&[("archive_systole", 0), ("systole_b", 0), ("systole_c", 0)]);
         assert_eq!(
-            needless(&slots, &record::tests::nodes("a b")),
+            needless(&slots, &replicated::tests::nodes("a b")),
             ["systole_c"]
         );
     }
@@ -128,7 +128,12 @@ mod tests {
             [("b".to_owned(), near)].into(),
             idle(&[("systole_c", 1 << 20)]),
         );
-        let lags = lags(60 << 20, &record::tests::nodes("a b c"), &senders, &slots);
+        let lags = lags(
+            60 << 20,
+            &replicated::tests::nodes("a b c"),
+            &senders,
+            &slots,
+        );
         assert_eq!(lags, [("c".to_owned(), 32 << 20)].into());
     }
 

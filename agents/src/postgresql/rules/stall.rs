@@ -45,8 +45,11 @@ mod tests {
     fn stuck_ms(looks: &[(u64, u64)]) -> u64 {
         let mut stall = Stall::default();
         let judged = (0..).zip(looks).map(|(second, (position, switches))| {
-            let status = format!("State:\tD\nvoluntary_ctxt_switches:\t{switches}\n");
-            stall.judge(*position, &[Activity::parse(1, &status)], second * 1_000)
+            stall.judge(
+                *position,
+                &[Activity::new(1, 'D', *switches)],
+                second * 1_000,
+            )
         });
         judged.last().unwrap()
     }

@@ -1,8 +1,9 @@
-//! Decides which standbys the primary waits for, and which of them the record may name.
-//!
-//! Every standby in the record is one that commits wait for, at every moment and whichever step is cut short.
+//! PostgreSQL's rule of acknowledgement: how long commits wait for a standby, and how `synchronous_standby_names` says for which.
 
-use super::record::Nodes;
+use replication::{
+    Nodes, Record,
+    wait_all::{Observation, Standby},
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -35,56 +36,49 @@ pub(crate) struct Sight<'s> {
     pub(crate) required: Option<&'s Nodes>,
     pub(crate) senders: &'s BTreeMap<String, Sender>,
     pub(crate) position: u64,
-    /// The standbys that have been stopped, or are overdue.
-    pub(crate) lost: &'s Nodes,
-    /// Commits wait even if no standby is left.
-    pub(crate) waits_alone: bool,
-    /// A position that the primary had when commits already waited for all that are required.
-    pub(crate) barrier: Option<u64>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
-    /// Make commits wait for these, which are more than before.
-    Require(Nodes),
-    /// Write the record, and only then make commits wait for fewer. The record is written even if it names the same standbys, so that
-    /// an earlier change of it whose outcome is unknown can no longer happen.
-    Release { recorded: Nodes, required: Nodes },
-    /// Put these into the record, which are more than before.
-    Record(Nodes),
+impl<'s> Sight<'s> {
+    /// The same in the engine's terms, without a barrier. `checkpoint` is the position of the primary's last one.
+    pub(crate) fn for_engine(
+        &self,
+        record: &'s Record,
+        lost: &'s Nodes,
+        waits_alone: bool,
+        checkpoint: u64,
+    ) -> Observation<'s, u64> {
+        let streaming = self.senders.iter().filter(|(_, it)| it.is_streaming);
+        let standbys = streaming.map(|(node, sender)| {
+            let standby = Standby {
+                flushed: sender.flushed,
+                is_near: sender.flushed + NEAR_BYTES >= self.position,
+                is_synchronous: sender.is_synchronous,
+            };
+            (node.clone(), standby)
+        });
+        Observation {
+            record,
+            awaited: self.required,
+            standbys: standbys.collect(),
+            lost,
+            waits_alone,
+            barrier: None,
+            reached: reached(record, self.senders, checkpoint),
+        }
+    }
 }
 
-pub(crate) fn next(sight: &Sight) -> Option<Step> {
-    let Some(required) = sight.required.filter(|it| sight.recorded.is_subset(it)) else {
-        let required = sight.required.cloned().unwrap_or_default();
-        return Some(Step::Release {
-            recorded: sight.recorded & &required,
-            required,
-        });
-    };
-    let those = |is: &dyn Fn(&Sender) -> bool| -> Nodes {
-        let streaming = sight
-            .senders
-            .iter()
-            .filter(|(_, s)| s.is_streaming && is(s));
-        &streaming.map(|(node, _)| node.clone()).collect() - sight.lost
-    };
-    let near = those(&|sender| sender.flushed + NEAR_BYTES >= sight.position);
-    if !near.is_subset(required) {
-        return Some(Step::Require(required | &near));
-    }
-    let staying = required - sight.lost;
-    // If nothing can be committed without the last standbys, they stay complete.
-    let keeps_last = sight.waits_alone && staying.is_empty();
-    if staying != *required && !keeps_last {
-        return Some(Step::Release {
-            recorded: sight.recorded & &staying,
-            required: staying,
-        });
-    }
-    let barrier = sight.barrier?;
-    let complete = &those(&|sender| sender.is_synchronous && sender.flushed >= barrier) & required;
-    (!complete.is_subset(sight.recorded)).then(|| Step::Record(sight.recorded | &complete))
+/// The positions that no restart takes from the copies. What has only been flushed may end within a record of the log, which a restart
+/// would drop.
+pub(crate) fn reached(
+    record: &Record,
+    senders: &BTreeMap<String, Sender>,
+    checkpoint: u64,
+) -> BTreeMap<String, u64> {
+    let replayed = senders.iter().map(|(node, it)| (node.clone(), it.replayed));
+    replayed
+        .chain([(record.primary.clone(), checkpoint)])
+        .collect()
 }
 
 /// For each standby that commits are waiting for: since when, and for which position.
@@ -92,7 +86,7 @@ pub(crate) fn next(sight: &Sight) -> Option<Step> {
 pub(crate) struct Waits(BTreeMap<String, (u64, u64)>);
 
 impl Waits {
-    /// Takes a look into account, and returns the required standbys that have had their time. The look's `lost` is not read.
+    /// Takes a look into account, and returns the required standbys that have had their time.
     pub(crate) fn overdue(&mut self, sight: &Sight, now_ms: u64) -> Nodes {
         let has = |node: &str, position: u64| {
             let sender = sight.senders.get(node);
@@ -194,6 +188,13 @@ pub(crate) fn covers(value: &str, standbys: &Nodes) -> bool {
     value == NOBODY || standbys.iter().all(is_awaited)
 }
 
+/// The next record, if `me` has ended as the primary with this value of `synchronous_standby_names`, and that does not cover its
+/// standbys. Somebody has then let it acknowledge commits without them while no monitor ran.
+pub(crate) fn after_own_end(record: &Record, me: &str, value: &str) -> Option<Record> {
+    let was_alone = record.primary == me && !covers(value, &record.standbys);
+    was_alone.then(|| record.with_standbys(Nodes::new()))
+}
+
 /// A standby's name as an element of a list or of an array.
 pub(crate) fn quoted(node: &str) -> String {
     format!("\"{}\"", application_name(node))
@@ -227,9 +228,8 @@ fn shortened(name: &str, most: usize, is_allowed: impl Fn(char) -> bool) -> Stri
 
 #[cfg(test)]
 mod tests {
-    use super::{super::record::tests::nodes, *};
-
-    const POSITION: u64 = 100 << 20;
+    use super::*;
+    use crate::replicated::tests::{nodes, record};
 
     fn sender(flushed: u64) -> Sender {
         Sender {
@@ -240,78 +240,15 @@ mod tests {
         }
     }
 
-    /// Visits every look at two standbys.
-    fn each_sight(mut visit: impl FnMut(&Sight)) {
-        let sets = ["", "b", "c", "b c"].map(nodes);
-        let links = [
-            None,
-            Some(Sender::default()),
-            Some(sender(1)),
-            Some(sender(POSITION - 1)),
-            Some(sender(POSITION)),
-        ];
-        for number in 0..4 * 5 * 4 * 5 * 5 * 2 * 2 {
-            let mut rest: usize = number;
-            let mut choose = |count| (rest % count, rest /= count).0;
-            let (recorded, required) = (&sets[choose(4)], sets.get(choose(5)));
-            let lost = &sets[choose(4)];
-            let senders = ["b", "c"].map(|node| Some((node.to_owned(), links[choose(5)]?)));
-            visit(&Sight {
-                recorded,
-                required,
-                senders: &senders.into_iter().flatten().collect(),
-                position: POSITION,
-                lost,
-                waits_alone: choose(2) == 1,
-                barrier: (choose(2) == 1).then_some(POSITION),
-            });
-        }
-    }
-
     #[test]
-    fn no_step_leaves_a_recorded_standby_that_may_lack_a_commit() {
-        let mut seen = [0; 3];
-        each_sight(|sight| {
-            let before = sight.required.cloned().unwrap_or_default();
-            match next(sight) {
-                None => assert!(sight.recorded.is_subset(&before), "{sight:?}"),
-                Some(Step::Require(more)) => {
-                    seen[0] += 1;
-                    assert!(before.is_subset(&more), "{sight:?}");
-                }
-                Some(Step::Release { recorded, required }) => {
-                    seen[1] += 1;
-                    let kept = &(sight.recorded & &before) & &required;
-                    assert!(recorded.is_subset(&kept), "{sight:?}");
-                }
-                Some(Step::Record(more)) => {
-                    seen[2] += 1;
-                    assert!(more.is_subset(&before) && sight.barrier.is_some());
-                    let mut new = more.difference(sight.recorded);
-                    assert!(new.all(|node| sight.senders[node].flushed == POSITION));
-                }
-            }
-        });
-        assert!(seen.iter().all(|count| *count > 0), "{seen:?}");
-    }
-
-    #[test]
-    fn commits_go_on_without_the_last_standby_only_if_that_is_allowed() {
-        let (b, senders) = (nodes("b"), BTreeMap::new());
-        let step = |waits_alone| {
-            next(&Sight {
-                recorded: &b,
-                required: Some(&b),
-                senders: &senders,
-                position: POSITION,
-                lost: &b,
-                waits_alone,
-                barrier: None,
-            })
-        };
-        let (recorded, required) = (nodes(""), nodes(""));
-        assert_eq!(step(false), Some(Step::Release { recorded, required }));
-        assert_eq!(step(true), None);
+    fn standbys_leave_the_record_of_a_primary_that_was_told_not_to_wait() {
+        let alone = after_own_end(&record(), "a", "").unwrap();
+        assert!(alone.standbys.is_empty() && alone.serial > record().serial);
+        assert_eq!(after_own_end(&record(), "b", ""), None);
+        assert_eq!(
+            after_own_end(&record(), "a", &setting(&nodes("b c"), false)),
+            None
+        );
     }
 
     #[test]
@@ -326,9 +263,6 @@ mod tests {
                     .into_iter()
                     .collect(),
                 position,
-                lost: &b,
-                waits_alone: false,
-                barrier: None,
             };
             !waits.overdue(&sight, now_ms).is_empty()
         };
@@ -356,9 +290,6 @@ mod tests {
                 required: Some(&both),
                 senders: &senders.map(|(node, it)| (node.to_owned(), it)).into(),
                 position: 90,
-                lost: &both,
-                waits_alone: false,
-                barrier: None,
             };
             waits.overdue(&sight, &[commit.to_owned()], now_ms)
         };

@@ -3,7 +3,9 @@
 //! As long as one running server takes over from another, the copies have been compared. A copy that is promoted with the data from its
 //! disk may be older than anybody knows, so the record says how far that data went.
 
-use crate::{record::Record, redis::info::Position};
+use super::heirs::Histories as _;
+use crate::redis::info::Position;
+use replication::Record;
 use std::{fmt, str::FromStr};
 
 /// A replica writes a little later than its primary, and the clocks of the nodes differ a little.
@@ -126,7 +128,7 @@ impl FromStr for Restart {
 #[cfg(test)]
 mod tests {
     use super::{Surplus::*, *};
-    use crate::record::tests::record;
+    use crate::replicated::tests::record;
 
     /// A copy that was in the record of the primary a. Without an offset, it has crashed.
     fn past(written_s: u64, offset: Option<u64>) -> Past {

@@ -1,17 +1,16 @@
-//! Decides which copies may be promoted while there is no primary. Every instance comes to the same result from the same reports.
+//! Tells the engine which copies have lasted, and judges the disks of the others if none has.
 //!
 //! The first of these that exists is *complete*:
 //! 1. a copy in the record whose server has run ever since, or that has reached the end of a sealed record;
 //! 2. the last primary, with what it has loaded from its disk;
 //! 3. if that has lost its data, the best of the others.
-//!
-//! Any copy that has all writes of a complete one is complete too. Of all these, only those with the most writes may be promoted.
 
-use crate::{
-    record::{Nodes, Record},
-    redis::info::Position,
-};
+use crate::redis::info::Position;
 use protocol::copies::Advice;
+use replication::{
+    Nodes, Record,
+    asynchronous::{self, Candidates},
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -39,7 +38,7 @@ pub(crate) struct Copy {
 /// What a copy knows of the service.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scene {
-    /// One without a lineage stands in for none. It may name the last primary, as earlier releases did.
+    /// One without a lineage stands in for none. It may name the last primary, as Debian's agent does.
     pub(crate) record: Record,
     pub(crate) copies: BTreeMap<String, Copy>,
     /// The nodes whose servers run and may have the data, but have not said so yet.
@@ -65,13 +64,19 @@ pub(crate) enum Obstacle {
     RemoteMayBeNewer,
 }
 
-impl Record {
-    pub(crate) fn is_stand_in(&self) -> bool {
-        self.lineage == 0
-    }
-
+/// What the record says about the replication ids of Redis.
+pub(crate) trait Histories {
     /// The same record while this node serves. A stand-in or a person's choice becomes a lineage of its own.
-    pub(crate) fn begun(&self, primary: &str, now_ms: u64) -> Self {
+    fn begun(&self, primary: &str, now_ms: u64) -> Self;
+
+    fn note_history(&mut self, position: &Position);
+
+    /// Whether a position is in the primary's history, or in the one just before or after it.
+    fn knows(&self, position: &Position) -> bool;
+}
+
+impl Histories for Record {
+    fn begun(&self, primary: &str, now_ms: u64) -> Self {
         let lineage = if self.is_stand_in() {
             (now_ms / 1_000).max(1)
         } else {
@@ -88,13 +93,12 @@ impl Record {
         }
     }
 
-    pub(crate) fn note_history(&mut self, position: &Position) {
+    fn note_history(&mut self, position: &Position) {
         self.history.clone_from(&position.history);
         self.parent = position.parent.clone().unwrap_or_default().0;
     }
 
-    /// Whether a position is in the primary's history, or in the one just before or after it.
-    pub(crate) fn knows(&self, position: &Position) -> bool {
+    fn knows(&self, position: &Position) -> bool {
         let mut histories = position
             .parent
             .iter()
@@ -109,13 +113,7 @@ impl Record {
 impl Scene {
     /// The copies that may be promoted.
     pub(crate) fn heirs(&self) -> Result<Nodes, Obstacle> {
-        let record = &self.record;
-        let mut best = match record.chooses(&record.primary) && !record.is_stand_in() {
-            true => self.those(|node, _| node == record.primary),
-            false => self.complete()?,
-        };
-        let all = best.clone();
-        best.retain(|node| !all.iter().any(|other| self.is_ahead(other, node)));
+        let best = self.candidates().promotable(|| self.restored())?;
         let members = &best & &self.those(|_, copy| !copy.is_remote);
         match best.first() {
             None => Err(Obstacle::LastPrimaryIsAway),
@@ -126,39 +124,37 @@ impl Scene {
 
     /// The record with which the copy at this position is promoted. The other complete copies stay current until it has seen them.
     pub(crate) fn claim(&self, me: &str, position: &Position, now_ms: u64) -> Record {
-        let old = &self.record;
-        let complete = self
-            .complete()
-            .ok()
-            .filter(|_| !old.chooses(me) || old.is_stand_in());
-        let live = self.those(|node, copy| node != me && copy.is_live && !copy.is_remote);
-        let mut new = old
-            .begun(me, now_ms)
-            .with_standbys(&complete.unwrap_or_default() & &live);
-        new.timeline += 1;
+        let candidates = self.candidates();
+        let complete = candidates.complete(|| self.restored()).unwrap_or_default();
+        let live = self.those(|_, copy| copy.is_live && !copy.is_remote);
+        let mut new = candidates
+            .claim(me, &complete, &live, now_ms)
+            .begun(me, now_ms);
         // The primary says that once it serves.
         new.is_volatile = false;
         new.note_history(position);
-        new.at(now_ms)
-    }
-
-    /// The copies that have every write that all current replicas have confirmed, as far as any has.
-    fn complete(&self) -> Result<Nodes, Obstacle> {
-        let mut first = self.lasting();
-        if first.is_empty() {
-            first = self.restored()?;
-        }
-        let covers_one = |node: &str| {
-            let mut others = first.iter().filter_map(|other| self.position(other));
-            self.position(node)
-                .is_some_and(|own| others.any(|it| own.covers(it)))
-        };
-        Ok(self.those(|node, _| first.contains(node) || covers_one(node)))
+        new
     }
 
     /// The copies that are complete whatever the others have.
     pub(crate) fn lasting(&self) -> Nodes {
-        self.those(|node, copy| self.is_recorded(node) && self.has_lasted(copy))
+        self.candidates().lasting()
+    }
+
+    fn candidates(&self) -> Candidates<'_, Position> {
+        let copies = self.copies.iter().map(|(node, copy)| {
+            let position = self.position(node);
+            let copy = asynchronous::Copy {
+                position: position.cloned(),
+                has_lasted: self.has_lasted(copy),
+                is_latest: position.is_some_and(|it| *it.last_write().0 == self.record.history),
+            };
+            (node.clone(), copy)
+        });
+        Candidates {
+            record: &self.record,
+            copies: copies.collect(),
+        }
     }
 
     fn has_lasted(&self, copy: &Copy) -> bool {
@@ -269,15 +265,6 @@ impl Scene {
     fn position(&self, node: &str) -> Option<&Position> {
         let position = self.copies.get(node)?.position.as_ref();
         position.filter(|it| self.record.knows(it))
-    }
-
-    /// Whether one copy has more than another. Of two that have parted, the one that has followed the last primary counts.
-    fn is_ahead(&self, one: &str, other: &str) -> bool {
-        let Some((one, other)) = self.position(one).zip(self.position(other)) else {
-            return false;
-        };
-        let is_latest = |it: &Position| *it.last_write().0 == self.record.history;
-        !other.covers(one) && (one.covers(other) || is_latest(one) && !is_latest(other))
     }
 
     fn those(&self, is_meant: impl Fn(&str, &Copy) -> bool) -> Nodes {

@@ -1,12 +1,12 @@
-//! Decides which replicas belong into the record. A replica cannot tell a dead primary from one that it does not reach, so the primary
-//! judges while it serves, and its last verdict outlasts it.
+//! Finds the replicas of a primary among its connections, and judges whether their links work.
 
 use super::Hints;
 use crate::{
-    record::{self, Nodes},
     redis::info::{Info, Link},
+    replicated,
 };
 use protocol::copies::{Report, State};
+use replication::{Nodes, asynchronous};
 use std::collections::BTreeMap;
 
 /// A replica that lacks writes and has confirmed nothing for longer than this does not follow.
@@ -27,9 +27,10 @@ impl Replica {
     fn links<'i>(&self, primary: &'i Info, all: &Replicas) -> Vec<&'i Link> {
         let is_of = |link: &Link, replica: &Self| replica.addresses.contains(&link.address);
         let own = Vec::from_iter(primary.links.iter().filter(|link| is_of(link, self)));
-        let says_so = self.report.as_ref().is_some_and(|it| {
-            it.state == State::Asynchronous || Hints::of(it).is_some_and(|it| it.is_linked)
-        });
+        let says_so = self
+            .report
+            .as_ref()
+            .is_some_and(|it| it.state == State::Asynchronous || Hints::of(it).is_linked);
         if !own.is_empty() || !says_so {
             return own;
         }
@@ -62,14 +63,11 @@ pub(crate) fn current(
     recorded: &Nodes,
     barrier: u64,
 ) -> Nodes {
-    let mut all = heard(primary, replicas);
-    let confirmed = |node| replicas.get(node)?.confirmed(primary, replicas);
-    let late = all
-        .iter()
-        .filter(|node| !recorded.contains(*node) && confirmed(*node) < Some(barrier));
-    let late = Nodes::from_iter(late.cloned());
-    all.retain(|node| !late.contains(node));
-    all
+    let confirmed = heard(primary, replicas).into_iter().filter_map(|node| {
+        let offset = replicas.get(&node)?.confirmed(primary, replicas)?;
+        Some((node, offset))
+    });
+    asynchronous::standbys(recorded, &confirmed.collect(), &barrier)
 }
 
 /// How far the replicas are behind, as far as that is worth telling.
@@ -79,7 +77,7 @@ pub(crate) fn lags(primary: &Info, replicas: &Replicas) -> BTreeMap<String, u64>
             .position
             .offset
             .saturating_sub(replica.confirmed(primary, replicas)?);
-        Some((node.clone(), record::told_lag(bytes)?))
+        Some((node.clone(), replicated::told_lag(bytes)?))
     });
     lags.collect()
 }
@@ -87,7 +85,7 @@ pub(crate) fn lags(primary: &Info, replicas: &Replicas) -> BTreeMap<String, u64>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::tests::nodes;
+    use crate::replicated::tests::nodes;
 
     /// Whether a primary at the offset 100 counts the replica that has the address `b`, and says this of itself.
     fn is_current(links: &[(&str, u64, u64)], state: State, recorded: &str) -> bool {

@@ -16,7 +16,7 @@ use crate::{
     },
 };
 use cib::Element;
-use ocf_agents::postgresql::{RECORD, complete_copies};
+use ocf_agents::replicated::{RECORD, current_copies};
 use protocol::copies::Report;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, path::PathBuf};
@@ -144,7 +144,7 @@ impl NewResource<'_> {
             .new
             .descendants()
             .find(|e| e.attr("name") == Some(&name))?;
-        complete_copies(record.attr("value")?).into_iter().next()
+        current_copies(record.attr("value")?).into_iter().next()
     }
 }
 

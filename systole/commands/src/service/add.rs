@@ -25,7 +25,7 @@ use cib::Element;
 use clap::Args;
 use client::{Failure, exit, source::Source, time};
 use diagnosis::explain;
-use ocf_agents::postgresql;
+use ocf_agents::replicated;
 use scheduler::view::View;
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -211,7 +211,7 @@ impl Add {
         report.line(&format!(
             "The database is that of {node}, and the other nodes get a copy."
         ));
-        let choice = postgresql::choice(id, &node, None, time::now_s());
+        let choice = replicated::choice(id, &node, None, time::now_s());
         new.insert_child(0, Element::new("crm_config").with_child(choice));
         Ok(true)
     }

@@ -11,7 +11,7 @@ use crate::{
 use cib::Element;
 use clap::Args;
 use client::{Failure, exit, source::Source, time};
-use ocf_agents::postgresql::{self, AGENT};
+use ocf_agents::{postgresql::AGENT, replicated};
 use scheduler::view::View;
 use serde_json::json;
 
@@ -98,7 +98,7 @@ impl Convert {
                 config::prune(configuration, &|e| {
                     e.attr("name").is_some_and(|n| notes.contains(n))
                 });
-                let choice = postgresql::choice(id, &primary, None, time::now_s());
+                let choice = replicated::choice(id, &primary, None, time::now_s());
                 configuration.child_or_insert("crm_config").push(choice);
                 replace(configuration, &with_replaced(top, &new));
             })?;

@@ -14,7 +14,7 @@ use cib::{
 use clap::Args;
 use client::{Failure, exit, nodes::Node, source::Source, time};
 use diagnosis::copies;
-use ocf_agents::postgresql::{self, RECORD};
+use ocf_agents::replicated::{self, RECORD};
 use scheduler::view::View;
 use serde_json::json;
 
@@ -56,7 +56,7 @@ impl Promote {
         let mut pairs = config::section(&document, "crm_config").flat_map(Element::children);
         let present = pairs.find(|pair| pair.attr("name") == Some(&property));
         let present = present.and_then(|pair| pair.attr("value"));
-        let complete = present.map(postgresql::complete_copies).unwrap_or_default();
+        let complete = present.map(replicated::current_copies).unwrap_or_default();
         if let Ok(primary) = subject.only_node(&view) {
             let text = format!(
                 "{name} has a primary on {primary}, so nothing was changed\nTo move it without a loss: systole service move {name} {node}"
@@ -89,7 +89,7 @@ impl Promote {
             .child_or_insert("configuration")
             .child_or_insert("crm_config");
         config::prune(options, &|e| e.attr("name") == Some(&property));
-        options.push(postgresql::choice(id, &node, present, time::now_s()));
+        options.push(replicated::choice(id, &node, present, time::now_s()));
         database.note_promotion(options, id, &node);
         let order = Order::between(&source, &document, Some(after.clone()));
         self.manner.insist_on_consent(report)?;

@@ -1,5 +1,5 @@
 use super::{Obstacle::*, *};
-use crate::record::tests::nodes;
+use crate::replicated::tests::nodes;
 
 fn at(history: &str, offset: u64) -> Option<Position> {
     Some(Position {

@@ -123,7 +123,7 @@ impl Database for Postgresql {
     fn kept_by(&self, kind: &str) -> &'static [&'static str] {
         match kind {
             PGSQL => &KEPT_BY_PGSQL,
-            _ => &[postgresql::RECORD],
+            _ => &[ocf_agents::replicated::RECORD],
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::{Maker, Part, READ_ADDRESS};
 use crate::{configuration as config, service::relations::order};
 use cib::Element;
-use ocf_agents::postgresql;
+use ocf_agents::replicated;
 
 impl Maker<'_> {
     /// The clone of a server with our agent, and its addresses.
@@ -32,7 +32,7 @@ impl Maker<'_> {
     fn among_readable(&self) -> [Element; 2] {
         let (id, attribute) = (
             self.id(READ_ADDRESS),
-            format!("{}{}", self.id("server"), postgresql::READABLE),
+            format!("{}{}", self.id("server"), replicated::READABLE),
         );
         let rules = [
             ("only", "not_defined", ("score", "-INFINITY")),

@@ -2,7 +2,7 @@
 
 use super::{Made, Maker, Part};
 use crate::configuration as config;
-use ocf_agents::{hang, mariadb, postgresql::READERS};
+use ocf_agents::{hang, mariadb, replicated::READERS};
 
 /// Commits wait for a replica that hangs until a monitor of the primary has noticed that.
 const INTERVALS: [&str; 2] = ["2s", "1s"];

@@ -4,7 +4,7 @@ use super::{Made, Maker, Part, part::ip_and_bits};
 use crate::{configuration as config, pgsql, service::postgresql::Layout};
 use cib::Element;
 use client::Failure;
-use ocf_agents::{hang, postgresql};
+use ocf_agents::{hang, postgresql, replicated};
 use scheduler::view::NodeKind;
 use std::path::Path;
 
@@ -70,7 +70,7 @@ impl Maker<'_> {
             .with_any("logfile", layout.log.as_deref())
             .with_any("without_standby", self.wish.without_standby.as_deref())
             .with_any(
-                postgresql::READERS,
+                replicated::READERS,
                 self.wish.read_address.as_ref().map(|_| "true"),
             )
             .with_all(self.wish);
