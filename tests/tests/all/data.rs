@@ -14,6 +14,7 @@ mod redis_days;
 mod redis_durability;
 mod redis_upgrade;
 mod redis_waits;
+mod resident;
 
 use crate::checks::assert_noticed;
 use std::{ops::RangeInclusive, path::Path, time::Duration};

@@ -351,3 +351,16 @@ fn no_commit_is_lost_in_any_kind_of_fault() {
     database.assert_recovers();
     database.assert_no_copy_was_replaced();
 }
+
+#[test]
+#[ignore = "slow: needs a lab"]
+fn no_commit_is_lost_with_a_resident_process() {
+    let Some(database) = Database::up("MariaDB's resident process", 3) else {
+        return;
+    };
+    let first = database.primary();
+    database.under_load(|| super::resident::disturb_all(&database.site.cluster));
+    database.assert_recovers();
+    assert_eq!(database.primary(), first);
+    super::resident::assert_nothing_has_failed(&database.site.cluster);
+}

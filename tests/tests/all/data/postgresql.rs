@@ -183,7 +183,7 @@ impl Database {
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn every_copy_follows_after_planned_work_and_a_loss() {
     let Some(mut database) = Database::up("planned work on PostgreSQL", "") else {
         return;
@@ -458,7 +458,7 @@ fn an_absent_standby_does_not_fill_the_disk() {
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_backup_on_one_node_does_not_replace_the_other_copies() {
     let programs = postgresql_programs();
     let Some(mut database) = Database::up("PostgreSQL with a restored copy", "") else {

@@ -1,4 +1,4 @@
-//! Tests that a Redis service of an earlier release is taken over without a restart, and keeps its data while the versions are mixed.
+//! Tests that a Redis service of the last release is taken over without a restart, and keeps its data while the versions are mixed.
 
 use super::{EVERY_WRITE_ON_DISK, NEEDED_BY_REDIS, Redis, WAIT};
 use std::{

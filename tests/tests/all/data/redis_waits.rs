@@ -97,7 +97,7 @@ fn with_log(test: &str) -> Option<Redis> {
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_successor_that_hangs_is_ended_and_another_copy_takes_over() {
     let Some(redis) = with_log("a hung successor of Redis") else {
         return;
@@ -113,7 +113,7 @@ fn a_successor_that_hangs_is_ended_and_another_copy_takes_over() {
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_replica_that_answers_is_preferred_to_one_that_hangs() {
     let Some(redis) = with_log("a hung replica of Redis") else {
         return;

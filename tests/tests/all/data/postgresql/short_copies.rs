@@ -4,7 +4,7 @@ use super::{DATA, Database, WAIT};
 use tests::cluster::NODES;
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_standby_that_returns_from_a_snapshot_yields_to_one_that_has_more() {
     let Some(mut database) = Database::up("PostgreSQL with a snapshot", "") else {
         return;

@@ -1,6 +1,12 @@
 //! Tests a primary that runs and cannot commit.
 
 use super::{ADDRESS, DATA, Database, FIRST_DATA, Site, WAIT};
+use crate::data::resident;
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    thread,
+    time::Duration,
+};
 use tests::{cluster::Cluster, debian::postgresql_programs};
 
 const DISK: &str = "/run/node/postgresql";
@@ -124,7 +130,7 @@ fn freeze() -> String {
 const PATIENT: &str = "--op stop.timeout=1h --op demote.timeout=1h --meta failure-timeout=1h";
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_successor_that_hangs_is_ended_and_another_copy_takes_over() {
     let Some(mut database) = Database::up("a hung successor of PostgreSQL", PATIENT) else {
         return;
@@ -140,7 +146,7 @@ fn a_successor_that_hangs_is_ended_and_another_copy_takes_over() {
 }
 
 #[test]
-#[ignore = "needs a lab"]
+#[ignore = "slow: needs a lab"]
 fn a_copy_that_answers_is_preferred_to_one_that_hangs() {
     let Some(mut database) = Database::up("a hung standby of PostgreSQL", PATIENT) else {
         return;
@@ -175,4 +181,30 @@ fn a_server_that_hangs_just_before_its_node_is_emptied_is_not_waited_for() {
         database.assert_nothing_is_lost();
         database.write();
     }
+}
+
+#[test]
+#[ignore = "slow: needs a lab"]
+fn no_commit_is_lost_with_a_resident_process() {
+    let Some(mut database) = Database::up("PostgreSQL's resident process", "") else {
+        return;
+    };
+    let (cluster, is_over) = (&database.site.cluster, AtomicBool::new(false));
+    database.written += thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            let mut rows = 0;
+            while !is_over.load(Ordering::Relaxed) {
+                assert_eq!(database.sql("insert into written select 1"), "INSERT 0 1");
+                rows += 1;
+                thread::sleep(Duration::from_millis(200));
+            }
+            rows
+        });
+        let disturbed = scope.spawn(|| resident::disturb_all(cluster)).join();
+        is_over.store(true, Ordering::Relaxed);
+        disturbed.and(writer.join()).unwrap()
+    });
+    database.assert_nothing_is_lost();
+    database.wait_for_standbys(2);
+    resident::assert_nothing_has_failed(&database.site.cluster);
 }
