@@ -28,6 +28,7 @@ mod scratch;
 pub mod script;
 mod selinux;
 mod sockets;
+mod systemd;
 mod watcher;
 
 use call::{Call, Failure};
@@ -56,6 +57,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         ["redis", action] => replicated::run::<redis::Instance>(action, &call),
         ["postgresql", action] => replicated::run::<postgresql::Instance>(action, &call),
         ["mariadb", action] => replicated::run::<mariadb::Instance>(action, &call),
+        ["systemd", words @ ..] => systemd::run(words),
         ["observe", kind] => observe::report(kind, &call),
         ["forget", _] => observe::forget(&call),
         _ => Err(Failure::new(

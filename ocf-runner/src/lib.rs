@@ -16,7 +16,7 @@ mod programs;
 mod reason;
 mod runner;
 mod shipped;
-mod systemd;
+pub mod systemd;
 
 pub use action::{Action, Outcome, Status};
 pub use codes::{OcfCode, effective_code};

@@ -82,7 +82,7 @@ pub(crate) fn agent(config: &Config, action: &Action) -> Result<Agent, LocateErr
         "lsb" => lsb(config, &action.kind),
         "systemd" => unit(&action.kind),
         "service" => match lsb(config, &action.kind) {
-            Ok(found) if !systemd::runs() => Ok(found),
+            Ok(found) if !systemd::runs(config) => Ok(found),
             _ => unit(&action.kind),
         },
         other => Err(LocateError::UnknownClass(other.to_owned())),
@@ -189,21 +189,24 @@ fn check_name(name: &str, is_path: bool) -> Result<(), LocateError> {
 }
 
 /// Refuses the names that no unit can have (systemd.unit(5)): a template, an instance of a type that has none, a pattern, and one that is too long.
-/// systemctl escapes any other character, which makes four of each byte.
+/// Other characters that a name cannot have are escaped, as systemctl does.
 fn unit(kind: &str) -> Result<Agent, LocateError> {
     const LONGEST: usize = 255;
     const WITH_INSTANCES: [&str; 5] = [".service", ".socket", ".target", ".timer", ".path"];
     let name = unit_name(kind);
-    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || br":-_.\@".contains(byte);
-    let escaped = name.bytes().filter(|byte| !is_plain(byte)).count();
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || br":-_.\@".contains(&byte);
+    let escaped = String::from_iter(name.bytes().map(|byte| match is_plain(byte) {
+        true => char::from(byte).to_string(),
+        false => format!(r"\x{byte:02x}"),
+    }));
     let is_bad = is_template(&name)
         || name.starts_with('@')
         || name.contains('@') && !WITH_INSTANCES.iter().any(|kind| name.ends_with(kind))
         || name.contains(['*', '?', '['])
-        || name.len() + 3 * escaped > LONGEST;
+        || escaped.len() > LONGEST;
     match is_bad {
         true => Err(LocateError::BadName(kind.to_owned())),
-        false => Ok(Agent::Systemd(name)),
+        false => Ok(Agent::Systemd(escaped)),
     }
 }
 
@@ -301,6 +304,10 @@ mod tests {
         assert_eq!(
             find("systemd", None, "srv.mount"),
             Ok(Agent::Systemd("srv.mount".to_owned()))
+        );
+        assert_eq!(
+            find("systemd", None, "tunnel@büro"),
+            Ok(Agent::Systemd(r"tunnel@b\xc3\xbcro.service".to_owned()))
         );
     }
 }

@@ -120,12 +120,6 @@ impl<'n> KnownProgram<'n> {
     }
 }
 
-/// Returns the names, separated by spaces, of all processes that are only a client or proxy for a server that runs elsewhere.
-pub(crate) fn stand_in_names() -> String {
-    let rows = TABLE.iter().filter(|row| row.1.contains(&StandsIn));
-    Vec::from_iter(rows.map(|row| row.0)).join(" ")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

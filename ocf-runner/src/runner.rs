@@ -31,6 +31,10 @@ pub struct Config {
     pub init_dir: PathBuf,
     /// The path of `systemctl`.
     pub systemctl: PathBuf,
+    /// systemd's runtime directory, with its private socket and the unit settings that last until the next boot.
+    pub systemd_dir: PathBuf,
+    /// The executable `systole`, which runs the operations on units.
+    pub executable: PathBuf,
     /// Where agents find `crm_attribute` and the other tools (`HA_SBIN_DIR`, and first in `PATH`). By default, the
     /// directory in our own `PATH` that has it.
     pub sbin_dir: Option<PathBuf>,
@@ -59,6 +63,8 @@ impl Default for Config {
             extra_dirs: Vec::new(),
             init_dir: PathBuf::from("/etc/init.d"),
             systemctl: PathBuf::from("/usr/bin/systemctl"),
+            systemd_dir: PathBuf::from("/run/systemd"),
+            executable: PathBuf::from("/proc/self/exe"),
             sbin_dir: environment::tools_dir(),
             scratch_dir: None,
             secrets_dir: None,
@@ -384,15 +390,8 @@ fn outcome_of(action: &Action, agent: &Agent, done: Finished) -> Outcome {
     let generic = OcfCode::ErrGeneric.number();
     let (status, rc, reason) = match done.end {
         End::Exited(exit) => {
-            let (rc, reason) = interpret(action, agent, exit, &stdout, &stderr);
-            match agent {
-                Agent::Systemd(_) => (
-                    Status::Done,
-                    rc,
-                    systemd::append_journal_errors(reason, &stdout),
-                ),
-                _ => (Status::Done, rc, reason),
-            }
+            let (rc, reason) = interpret(action, agent, exit, &stderr);
+            (Status::Done, rc, reason)
         }
         End::Signalled(signal) => {
             let reason = format!("{} was killed by signal {signal}", describe(action));
@@ -432,35 +431,13 @@ fn outcome_of(action: &Action, agent: &Agent, done: Finished) -> Outcome {
     }
 }
 
-fn interpret(
-    action: &Action,
-    agent: &Agent,
-    exit: i32,
-    stdout: &str,
-    stderr: &str,
-) -> (i32, String) {
+fn interpret(action: &Action, agent: &Agent, exit: i32, stderr: &str) -> (i32, String) {
     match agent {
-        Agent::Ocf(_) => (exit, last_words(exit, stderr)),
+        Agent::Ocf(_) | Agent::Systemd(_) => (exit, last_words(exit, stderr)),
         Agent::Lsb(_) => (
             lsb::code(&action.operation, exit).number(),
             failure_line(exit, stderr),
         ),
-        Agent::Systemd(_) if matches!(action.operation.as_str(), "monitor" | "status") => {
-            let (code, reason) = systemd::monitor_code(stdout);
-            match code {
-                // Without systemd no unit can be running: treat it as not installed.
-                OcfCode::ErrGeneric if !systemd::runs() => {
-                    let reason = "systemd is not running on this machine".to_owned();
-                    (OcfCode::ErrInstalled.number(), reason)
-                }
-                OcfCode::ErrGeneric => (code.number(), format!("{reason}: {}", last_line(stderr))),
-                _ => (code.number(), reason),
-            }
-        }
-        Agent::Systemd(_) => {
-            let code = systemd::job_code(&action.operation, exit);
-            (code.number(), failure_line(exit, stderr))
-        }
     }
 }
 

@@ -1,42 +1,124 @@
-//! Runs operations on systemd units through `systemctl` (which talks to systemd over D-Bus and waits for the job).
+//! Starts the process that runs one operation on a systemd unit, `systole agent systemd …`. That process answers as an OCF agent does.
+//!
+//! One process runs the whole operation, so that one timeout covers the operation, and killing the process ends it.
 
-mod journal;
-
-pub(crate) use journal::append_journal_errors;
-
-use crate::{
-    Config,
-    action::Action,
-    codes::OcfCode,
-    environment,
-    programs::{self, KnownProgram},
-};
+use crate::{Config, action::Action, environment, programs::KnownProgram};
 use process::Program;
 use std::{
+    ffi::OsString,
     path::{Path, PathBuf},
     time::Duration,
 };
 
-/// Unit settings that last until the next boot. The directory exists if systemd is the running init (`sd_booted`(3)).
-const RUNTIME_UNITS: &str = "/run/systemd/system";
-
-/// Whether systemd is running on this machine.
-pub(crate) fn runs() -> bool {
-    Path::new(RUNTIME_UNITS).exists()
-}
-
-/// The script that runs a whole operation in one process, so that one timeout covers it and killing that process ends
-/// it.
-const OPERATE: [&str; 4] = [
-    include_str!("systemd/servers.sh"),
-    include_str!("systemd/daemons.sh"),
-    include_str!("systemd/hang.sh"),
-    include_str!("systemd.sh"),
-];
+/// The drop-in of a unit that is a resource.
+pub const MANAGED: &str = "50-systole.conf";
+/// The drop-in of a unit that an OCF agent needs to stop its resource.
+pub const NEEDED: &str = "50-systole-needed.conf";
+/// All drop-ins that the cluster writes.
+pub const DROP_INS: [&str; 2] = [MANAGED, NEEDED];
 
 /// The timeout for an operation whose timeout is 0. An agent may take for ever then, but a unit that never becomes
 /// ready really would.
-pub(crate) const DEFAULT_LIMIT: Duration = Duration::from_secs(20);
+pub(crate) const DEFAULT_LIMIT: Duration = Duration::from_millis(DEFAULT_LIMIT_MS);
+const DEFAULT_LIMIT_MS: u64 = 20_000;
+
+/// What is to be done with a unit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verb {
+    /// Start it.
+    Start,
+    /// Stop it.
+    Stop,
+    /// Have it reload its configuration.
+    Reload,
+    /// The monitor of a tool, which changes nothing.
+    Monitor,
+    /// The monitor of the daemon, which also puts a running unit under the cluster's control.
+    Adopt,
+    /// Have systemd stop it only after the cluster at shutdown.
+    Keep,
+    /// Have systemd read its drop-ins.
+    LoadDropIns,
+}
+
+const VERBS: [(Verb, &str); 7] = [
+    (Verb::Start, "start"),
+    (Verb::Stop, "stop"),
+    (Verb::Reload, "reload"),
+    (Verb::Monitor, "monitor"),
+    (Verb::Adopt, "adopt"),
+    (Verb::Keep, "keep"),
+    (Verb::LoadDropIns, "load-drop-ins"),
+];
+
+/// The command line of one operation. Only the same executable reads it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Request {
+    /// What is to be done.
+    pub verb: Verb,
+    /// The full name of the unit.
+    pub unit: String,
+    /// The time after which the process is killed.
+    pub timeout_ms: u64,
+    /// As [`Config::systemd_dir`].
+    pub systemd_dir: PathBuf,
+    /// The resource's [`hang_marker_path`].
+    pub hang_marker: Option<PathBuf>,
+}
+
+impl Request {
+    /// Returns the arguments for the executable.
+    #[must_use]
+    pub fn arguments(&self) -> Vec<OsString> {
+        let verb = VERBS.iter().find(|it| it.0 == self.verb);
+        let (verb, timeout_ms) = (verb.map_or("", |it| it.1), self.timeout_ms.to_string());
+        let words = ["agent", "systemd", verb, &self.unit, &timeout_ms].map(OsString::from);
+        let paths = [&self.systemd_dir].into_iter().chain(&self.hang_marker);
+        words.into_iter().chain(paths.map(Into::into)).collect()
+    }
+
+    /// Reads the arguments that follow `agent systemd`.
+    #[must_use]
+    pub fn parse(words: &[&str]) -> Option<Self> {
+        let [verb, unit, timeout_ms, systemd_dir, hang_marker @ ..] = words else {
+            return None;
+        };
+        Some(Self {
+            verb: VERBS.iter().find(|it| it.1 == *verb)?.0,
+            unit: (*unit).to_owned(),
+            timeout_ms: timeout_ms.parse().ok()?,
+            systemd_dir: systemd_dir.into(),
+            hang_marker: hang_marker.first().map(Into::into),
+        })
+    }
+
+    fn new(config: &Config, verb: Verb, unit: &str) -> Self {
+        Self {
+            verb,
+            unit: unit.to_owned(),
+            timeout_ms: DEFAULT_LIMIT_MS,
+            systemd_dir: config.systemd_dir.clone(),
+            hang_marker: None,
+        }
+    }
+}
+
+/// Returns the folder of the unit settings that last until the next boot. It exists if systemd is the running init (`sd_booted`(3)).
+#[must_use]
+pub fn runtime_units(systemd_dir: &Path) -> PathBuf {
+    systemd_dir.join("system")
+}
+
+/// Returns the path of a file among those drop-ins of a unit that last until the next boot.
+#[must_use]
+pub fn runtime_file(systemd_dir: &Path, unit: &str, name: &str) -> PathBuf {
+    runtime_units(systemd_dir).join(format!("{unit}.d/{name}"))
+}
+
+/// Whether systemd is running on this machine.
+pub(crate) fn runs(config: &Config) -> bool {
+    runtime_units(&config.systemd_dir).exists()
+}
 
 /// Returns the path of the file that a failed health check writes to tell the next stop of a systemd resource that the server hangs. The
 /// file holds a number of milliseconds. The stop kills the server once the server has been idle for that long.
@@ -46,39 +128,27 @@ pub fn hang_marker_path(scratch_dir: &Path, resource: &str) -> PathBuf {
     scratch_dir.join(format!("{primitive}.hangs"))
 }
 
-/// Returns the shell script without its comment lines. The script is passed on the shell's command line, so an init script that looks for
-/// its server with `pgrep -f` could otherwise match a word in a comment and mistake this shell for the server.
-fn script() -> String {
-    let lines = OPERATE.iter().flat_map(|file| file.lines());
-    Vec::from_iter(lines.filter(|line| !line.trim_start().starts_with('#'))).join("\n")
-}
-
 /// The command for an operation; `None` if units have no such operation.
 pub(crate) fn program(config: &Config, action: &Action, unit: &str) -> Option<Program> {
-    let operation = action.operation.as_str();
-    let verb = match operation {
-        "start" | "stop" => operation,
-        "reload" | "reload-agent" => "reload",
+    let verb = match action.operation.as_str() {
+        "start" => Verb::Start,
+        "stop" => Verb::Stop,
+        "reload" | "reload-agent" => Verb::Reload,
         // The daemon marks its operations. A tool that looks at a unit must not change it.
-        "monitor" | "status" if !action.mark.is_empty() => "adopt",
-        "monitor" | "status" => "monitor",
+        "monitor" | "status" if !action.mark.is_empty() => Verb::Adopt,
+        "monitor" | "status" => Verb::Monitor,
         _ => return None,
     };
-    let timeout_ms = match action.timeout_ms {
-        0 => DEFAULT_LIMIT.as_millis(),
-        ms => ms.into(),
-    };
-    let (systemctl, scratch_dir) = (&config.systemctl, config.scratch_dir.as_deref());
-    let note = scratch_dir.map(|dir| hang_marker_path(dir, &action.resource));
-    Some(match systemctl.exists() {
-        true => Program::new("/bin/sh")
-            .args(["-c", &script()])
-            .arg(systemctl)
-            .args([verb, unit, &timeout_ms.to_string()])
-            .arg(note.unwrap_or_default())
-            .env("stand_in_names", programs::stand_in_names()),
-        // Running it fails with an error that names the missing program.
-        false => Program::new(systemctl),
+    let scratch_dir = config.scratch_dir.as_deref();
+    let mut request = Request::new(config, verb, unit);
+    request.hang_marker = scratch_dir.map(|dir| hang_marker_path(dir, &action.resource));
+    if action.timeout_ms > 0 {
+        request.timeout_ms = action.timeout_ms;
+    }
+    Some(match runs(config) || config.systemctl.exists() {
+        true => Program::new(&config.executable).args(request.arguments()),
+        // systemd is not installed. Running its program fails like any agent that is not installed.
+        false => Program::new(&config.systemctl),
     })
 }
 
@@ -86,66 +156,15 @@ pub(crate) fn program(config: &Config, action: &Action, unit: &str) -> Option<Pr
 /// `docker.service`). Returns `None` if the agent needs no unit, systemd is not running, or a drop-in already sets that order.
 pub(crate) fn keeper(config: &Config, action: &Action) -> Option<Program> {
     let unit = KnownProgram::named(&action.kind).unit_needed_for_stop()?;
-    let drop_ins = Path::new(RUNTIME_UNITS).join(format!("{unit}.d"));
-    let is_settled =
-        ["50-systole.conf", "50-systole-needed.conf"].map(|it| drop_ins.join(it).exists());
-    (runs() && config.systemctl.exists() && !is_settled.contains(&true)).then(|| {
+    let has = |drop_in| runtime_file(&config.systemd_dir, unit, drop_in).exists();
+    (runs(config) && !DROP_INS.into_iter().any(has)).then(|| {
         let variables = environment::common(config).into_iter();
-        let shell = Program::new("/bin/sh").clear_env();
+        let program = Program::new(&config.executable).clear_env();
         variables
-            .fold(shell, |shell, (name, value)| shell.env(name, value))
-            .args(["-c", &script()])
-            .arg(&config.systemctl)
-            .args(["keep", unit])
+            .fold(program, |program, (name, value)| program.env(name, value))
+            .args(Request::new(config, Verb::Keep, unit).arguments())
             .deadline(DEFAULT_LIMIT)
     })
-}
-
-/// The exit code for a unit's state according to `systemctl show`, with the reason.
-pub(crate) fn monitor_code(output: &str) -> (OcfCode, String) {
-    let value = |name: &str| {
-        output
-            .lines()
-            .find_map(|line| line.strip_prefix(name)?.strip_prefix('='))
-            .unwrap_or_default()
-    };
-    let (load, active) = (value("LoadState"), value("ActiveState"));
-    match (load, active) {
-        _ if !value("Lost").is_empty() => (
-            OcfCode::ErrGeneric,
-            "unit is active without its server".to_owned(),
-        ),
-        (_, "active" | "reloading" | "refreshing") => (OcfCode::Success, String::new()),
-        _ if !value("Left").is_empty() => (OcfCode::ErrGeneric, format!("unit is {active}")),
-        (_, "deactivating") => (
-            OcfCode::ErrGeneric,
-            format!("unit has ended with the result '{}'", value("Result")),
-        ),
-        ("not-found" | "bad-setting" | "error", _) => {
-            (OcfCode::ErrInstalled, format!("unit is {load}"))
-        }
-        (_, "inactive" | "failed" | "maintenance") => {
-            (OcfCode::NotRunning, format!("unit is {active}"))
-        }
-        _ => (
-            OcfCode::ErrGeneric,
-            format!(
-                "systemctl did not report a known state (LoadState '{load}', ActiveState '{active}')"
-            ),
-        ),
-    }
-}
-
-/// The meaning of the exit code of `systemctl start|stop|reload` (systemctl(1), "Exit status").
-pub(crate) fn job_code(operation: &str, exit: i32) -> OcfCode {
-    match exit {
-        0 => OcfCode::Success,
-        // A unit that does not exist (any more) is not running.
-        5 if operation == "stop" => OcfCode::Success,
-        4 => OcfCode::ErrPerm,
-        5 => OcfCode::ErrInstalled,
-        _ => OcfCode::ErrGeneric,
-    }
 }
 
 #[cfg(test)]
@@ -153,26 +172,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn states() {
-        let code = |text| monitor_code(text).0;
-        assert_eq!(
-            code("LoadState=loaded\nActiveState=active\n"),
-            OcfCode::Success
-        );
-        assert_eq!(
-            code("LoadState=loaded\nActiveState=failed\n"),
-            OcfCode::NotRunning
-        );
-        assert_eq!(
-            code("LoadState=not-found\nActiveState=inactive\n"),
-            OcfCode::ErrInstalled
-        );
-        assert_eq!(code("nonsense"), OcfCode::ErrGeneric);
-    }
-
-    #[test]
-    fn a_unit_that_is_gone_is_stopped() {
-        assert_eq!(job_code("stop", 5), OcfCode::Success);
-        assert_eq!(job_code("start", 5), OcfCode::ErrInstalled);
+    fn a_request_is_read_as_it_was_written() {
+        for (verb, _) in VERBS {
+            let mut request = Request::new(&Config::default(), verb, "web.service");
+            request.hang_marker = (verb == Verb::Stop).then(|| "/run/web.hangs".into());
+            let arguments = request.arguments();
+            let words = Vec::from_iter(arguments.iter().map(|it| it.to_str().unwrap()));
+            assert_eq!(Request::parse(&words[2..]), Some(request));
+        }
     }
 }

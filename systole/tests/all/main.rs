@@ -19,6 +19,7 @@ mod place;
 mod released_services;
 mod routed_services;
 mod services;
+mod units;
 mod users_files;
 mod views;
 mod waiver;

@@ -12,7 +12,7 @@ const REVERSE_DEPENDENCY_PROPERTIES: [&str; 3] = ["WantedBy", "RequiredBy", "Uph
 const DEPENDENCY_PROPERTIES: [&str; 2] = ["Wants", "Requires"];
 /// The file name of the systemd drop-in that the cluster writes before it starts a unit. A unit with `ConditionPathExists=` on this file can
 /// therefore be started only by the cluster.
-const CLUSTER_DROP_IN_NAME: &str = "50-systole.conf";
+const CLUSTER_DROP_IN_NAME: &str = ocf_runner::systemd::MANAGED;
 /// How many levels of dependencies to follow from a unit towards a boot target. Deeper chains are rare, and the limit ends cycles.
 const MAX_DEPENDENCY_DEPTH: usize = 3;
 

@@ -82,10 +82,7 @@ pub(super) fn main(arguments: &RunArguments) -> Result<u8, Failure> {
     match (arguments.json, arguments.quiet) {
         (true, _) => print(&format!("{:#}\n", as_json(&subject, &ordered, &outcome))),
         (false, quiet) => {
-            // The monitor of a unit prints systemd's properties, of which the exit code and the reason say all that matters.
-            if !matches!(runner.locate(&ordered.action), Ok(Agent::Systemd(_))) {
-                print_if_read(&outcome.stdout);
-            }
+            print_if_read(&outcome.stdout);
             tell(&subject, &ordered, &outcome, quiet);
         }
     }

@@ -1,8 +1,17 @@
 //! Picks the lines of a failed unit's journal that explain the failure, for the reason that users see. systemd's own messages only say that
 //! the unit has failed, not why.
 
-/// The prefix that `systemd.sh` puts before each journal line that it prints.
-const PREFIX: &str = "Journal=";
+use crate::call::Failure;
+use std::{
+    process::{Command, Stdio},
+    thread::sleep,
+    time::Duration,
+};
+
+/// The time that the journal gets to store a unit's last lines, which may reach it later than the unit's end reaches us.
+const LAG: Duration = Duration::from_millis(50);
+/// How long reading the journal may take, in seconds.
+const LIMIT_S: &str = "2";
 /// A journal line counts as an error message if, in lower case, it contains one of these space-separated words or word stems.
 const ERROR_KEYWORDS: &str = "error fail fatal emerg crit panic cannot can't couldn't unable denied refused invalid unknown missing \
                            exception abort";
@@ -11,10 +20,28 @@ const ERROR_PHRASES: [&str; 5] = ["could not", "no such", "not found", "in use",
 const MAX_QUOTED_LINES: usize = 3;
 const MAX_QUOTED_LINE_CHARS: usize = 200;
 
-/// Appends quotes from the unit's journal to the failure `reason`. `output` is the output of `systemd.sh`, which contains the journal lines.
+/// Adds quotes to a failure, from what the processes of a unit have logged `within` the last seconds.
+pub(super) fn quoted_in(failure: Failure, unit: &str, within: Duration) -> Failure {
+    sleep(LAG);
+    let mut command = Command::new("timeout");
+    command.args([
+        LIMIT_S,
+        "journalctl",
+        "--quiet",
+        "--no-pager",
+        "--output=cat",
+        "--lines=40",
+    ]);
+    command.arg(format!("--since=-{}s", (within + LAG).as_secs() + 1));
+    command.arg(format!("_SYSTEMD_UNIT={unit}"));
+    let output = command.stdin(Stdio::null()).output();
+    let journal = String::from_utf8_lossy_owned(output.map(|it| it.stdout).unwrap_or_default());
+    Failure::new(failure.code, append_errors(failure.text, &journal))
+}
+
 /// Quotes the last few lines that look like error messages, or the very last line if none does.
-pub(crate) fn append_journal_errors(reason: String, output: &str) -> String {
-    let lines = output.lines().filter_map(|line| line.strip_prefix(PREFIX));
+fn append_errors(reason: String, journal: &str) -> String {
+    let lines = journal.lines();
     let mut lines = Vec::from_iter(lines.map(str::trim).filter(|line| !line.is_empty()));
     let last = lines.last().copied();
     lines.retain(|line| looks_like_error_message(line));
@@ -54,8 +81,7 @@ mod tests {
     use super::*;
 
     fn cause(lines: &[&str]) -> String {
-        let output = format!("Result=exit-code\n{PREFIX}{}", lines.join("\nJournal="));
-        append_journal_errors("It failed.".to_owned(), &output)
+        append_errors("It failed.".to_owned(), &lines.join("\n"))
     }
 
     #[test]
