@@ -33,7 +33,7 @@ fn can_reserve(bytes: usize) -> bool {
 }
 
 fn of_control_group() -> Option<usize> {
-    let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
+    let groups = host::proc::Entry::own().text("cgroup")?;
     lowest_limit(&groups, Path::new("/sys/fs/cgroup"))
 }
 

@@ -21,7 +21,6 @@ use std::{
     env, fs,
     io::{self, Read as _, Seek as _, Write as _},
     num::NonZero,
-    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     sync::Once,
     thread,
@@ -683,21 +682,8 @@ fn write_with_mode(file: &Path, text: &str, mode: u32) -> Result<(), Failure> {
 
 /// Creates a file under its name only when it is complete.
 fn begin(file: &Path, text: &str, mode: u32) -> io::Result<()> {
-    let mut new = file.as_os_str().to_owned();
-    new.push(format!(".{}.new", std::process::id()));
-    let new = PathBuf::from(new);
-    let write = || {
-        let mut options = fs::OpenOptions::new();
-        options.write(true).create(true).truncate(true);
-        let mut open = options.mode(mode).open(&new)?;
-        open.write_all(text.as_bytes())?;
-        open.sync_all()?;
-        fs::rename(&new, file)
-    };
-    write().inspect_err(|_| {
-        // Remove a partly written file.
-        let _ = fs::remove_file(&new);
-    })
+    let options = host::file::Options::content_synced(mode);
+    host::file::replace(file, text.as_bytes(), options).map(drop)
 }
 
 /// Overwrites a file. If the disk is full, restores the previous content, for which there was space.

@@ -9,12 +9,13 @@ mod packer;
 use crate::machine::Work;
 use cib::{Element, options::cluster};
 use crmd_core::command::{Progress, RunId, Series};
+use host::file::{self, Options};
 use packer::Packer;
 use std::{
     collections::BTreeMap,
-    fs::{self, DirBuilder, OpenOptions},
-    io::{self, Write as _},
-    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
+    fs::{self, DirBuilder},
+    io,
+    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
 };
 use tokio::sync::mpsc;
@@ -217,16 +218,14 @@ impl Input {
             .mode(0o750)
             .create(directory)?;
         check_room(directory)?;
-        let new = self.file.with_extension("new");
-        let mut file = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&new)?;
-        file.write_all(&packer.pack(&self.document.to_xml())?)?;
+        let packed = packer.pack(&self.document.to_xml())?;
         fs::write(&self.last, format!("{}\n", self.next))?;
-        fs::rename(&new, &self.file)
+        file::replace(
+            &self.file,
+            &*packed,
+            Options::unsynced(0o600).draft("input.new"),
+        )
+        .map(drop)
     }
 }
 

@@ -5,7 +5,6 @@ use process::{End, Program};
 use rustix::mount::{MountFlags, mount};
 use std::{
     ffi::OsString,
-    fs,
     path::Path,
     process::ExitCode,
     time::{Duration, Instant},
@@ -125,11 +124,10 @@ async fn load_module() -> Result {
 
 /// Two managers that do not know each other's members would let both sides write to one disk.
 fn refuse_another_manager(config: &Config) -> Result {
-    let own = lock::holder(&config.paths.lock_file(NAME))?.map(|pid| pid.to_string());
-    for entry in fs::read_dir("/proc")?.flatten() {
-        let pid = entry.file_name().to_string_lossy().into_owned();
-        let name = fs::read_to_string(entry.path().join("comm")).unwrap_or_default();
-        if name.trim() == NAME && Some(&pid) != own.as_ref() {
+    let own = lock::holder(&config.paths.lock_file(NAME))?.map(u32::cast_signed);
+    for process in host::proc::all() {
+        let pid = process.pid();
+        if process.name().is_some_and(|it| it == NAME) && Some(pid) != own {
             return Err(format!("another dlm_controld runs as process {pid}: unmount its file systems on every node, and end that process").into());
         }
     }

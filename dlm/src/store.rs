@@ -2,10 +2,10 @@
 
 use crate::{Result, cannot, kernel::unless};
 use dlm_core::{driver::Driver, plocks::Record};
+use host::file::{self, Options};
 use std::{
     fs::{self, File},
     io::{self, ErrorKind, Write},
-    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
 };
 use transport::config::Config;
@@ -100,19 +100,9 @@ fn line(record: &Record) -> Result<Vec<u8>> {
 
 /// Replaces a file in one step, and returns the new one, open at its end.
 fn replace(path: &Path, content: &[u8]) -> io::Result<File> {
-    let new = path.with_extension("new");
-    let mut options = File::options();
-    let file = options
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o640)
-        .open(&new);
-    let replaced = file.and_then(|mut file| {
-        file.write_all(content)?;
-        fs::rename(&new, path).map(|()| file)
-    });
-    replaced.map_err(cannot("write", path))
+    let draft = path.with_extension("new");
+    let options = Options::unsynced(0o640).draft(draft.file_name().unwrap_or_default());
+    file::replace(path, content, options).map_err(cannot("write", path))
 }
 
 #[cfg(test)]

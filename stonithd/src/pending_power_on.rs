@@ -3,6 +3,7 @@
 //! The file in the run directory is written at once, and outlives the daemon. A copy in the state directory outlives the machine.
 //! Fencing must never wait for that copy, because the disk may hang.
 
+use host::file::{self, Options};
 use process::threads::ThreadPool;
 use std::{
     collections::BTreeSet,
@@ -93,11 +94,10 @@ fn read(path: &Path) -> Option<LeftOff> {
 
 /// Does without an fsync, because the run directory may have been put on a disk too.
 fn replace_at_once(path: &Path, text: &str) {
-    let beside = path.with_extension("new");
     let written = match text {
         "" if !path.exists() => Ok(()),
         "" => fs::remove_file(path),
-        text => fs::write(&beside, text).and_then(|()| fs::rename(&beside, path)),
+        text => file::replace(path, text.as_bytes(), Options::unsynced(0o666)).map(drop),
     };
     written.unwrap_or_else(|error| discard(path, &error));
 }

@@ -1,15 +1,15 @@
 //! Suggests a health check (a value for the option `--check`) for a running server, based on the ports on which the server listens.
 
-use crate::sockets::{self, Protocol};
+use host::{
+    proc,
+    sockets::{FIRST_EPHEMERAL_PORT, Protocol},
+};
 use std::{
     collections::BTreeSet,
     net::{IpAddr, Ipv4Addr, SocketAddr},
 };
 
 const DNS_PORT: u16 = 53;
-/// The start of Linux's default range of ephemeral ports. A UDP socket on such a port probably belongs to a client, although in
-/// `/proc/net/udp` it looks like a server's socket.
-const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 
 /// Returns a value for the option `--check`, such as `80` or `udp:123`, that tests a port on which a running server listens.
 ///
@@ -20,8 +20,8 @@ pub fn suggest_check_for_server(
     is_server: impl Fn(i32) -> bool,
     ip: Option<IpAddr>,
 ) -> Option<String> {
-    let pids = sockets::numbered("/proc").filter(|pid| is_server(*pid));
-    let inodes = BTreeSet::from_iter(pids.flat_map(sockets::opened_by));
+    let servers = proc::all().filter(|it| is_server(it.pid()));
+    let inodes = BTreeSet::from_iter(servers.flat_map(|it| it.sockets()));
     let ip = ip.unwrap_or(Ipv4Addr::LOCALHOST.into());
     let mut ports = BTreeSet::new();
     for protocol in [Protocol::Tcp, Protocol::Udp] {

@@ -1,9 +1,7 @@
 //! Ends the processes of a web server or proxy that hangs. Its own stop would wait for minutes, or leave workers behind that keep the port.
 
-use crate::{
-    programs::{self, signal},
-    sockets::{self, Protocol},
-};
+use crate::programs::{self, signal};
+use host::sockets::{self, Protocol};
 use process::remains::Process;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
@@ -32,9 +30,12 @@ fn is_same_server(one: &str, other: &str) -> bool {
 fn find(name: &str, port: u16) -> Vec<Process> {
     let listeners = Protocol::Tcp.listeners().into_iter().flatten();
     let own = listeners.filter(|it| it.local.port() == port);
-    let mut owners = sockets::owners(&own.map(|it| it.inode).collect());
-    owners.retain(|it| is_same_server(&sockets::name_of(*it), name));
-    owners
+    let inodes = own.map(|it| it.inode).collect();
+    let owners = sockets::owners(&inodes);
+    let servers = owners.filter(|it| it.name().is_some_and(|own| is_same_server(&own, name)));
+    servers
+        .filter_map(|it| Process::with_id(it.pid()))
+        .collect()
 }
 
 #[cfg(test)]

@@ -10,8 +10,9 @@ use crate::{
     hang::Activity,
     probe::TestDatagram,
     scratch::{self, now_ms},
-    sockets::{self, Protocol},
 };
+use host::sockets::{self, Protocol};
+use process::remains::Process;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -119,7 +120,7 @@ fn watch(
     address: SocketAddr,
     limit: Duration,
 ) -> Result<Option<Observations>, String> {
-    let (began, first_count) = (Instant::now(), host_udp_datagrams_read());
+    let (began, first_count) = (Instant::now(), sockets::udp_datagrams_read());
     let mut unread = queues(address);
     let inodes = unread.keys().copied().collect();
     let is_bound = !unread.is_empty();
@@ -147,7 +148,8 @@ fn watch(
             let (owners, first) = server.get_or_insert_with(|| {
                 // A failure to send the fallback query is ignored, because the first datagram was sent and may still be answered.
                 let _ = datagram.send_fallback_dns_query(&socket, address);
-                let owners = sockets::owners(&inodes);
+                let owners = sockets::owners(&inodes).filter_map(|it| Process::with_id(it.pid()));
+                let owners = Vec::from_iter(owners);
                 (owners.clone(), Activity::read_for_all_threads(&owners))
             });
             let threads = Activity::read_for_all_threads(owners);
@@ -155,7 +157,7 @@ fn watch(
             if began.elapsed() >= limit {
                 signs.stands_still = !threads.is_empty() && threads == *first && !signs.computes;
                 signs.is_stuck = !unread.is_empty();
-                signs.host_reads = host_udp_datagrams_read() != first_count;
+                signs.host_reads = sockets::udp_datagrams_read() != first_count;
                 return Ok(Some(signs));
             }
         }
@@ -167,16 +169,6 @@ fn queues(address: SocketAddr) -> BTreeMap<u64, u64> {
     let all = Protocol::Udp.listeners().into_iter().flatten();
     let own = all.filter(|it| it.serves(address));
     own.map(|it| (it.inode, it.queue)).collect()
-}
-
-/// Returns the kernel's count of the UDP datagrams that all programs on this host have read, over IPv4 and IPv6 together.
-fn host_udp_datagrams_read() -> u64 {
-    let counts = [("snmp", "Udp:"), ("snmp6", "Udp6InDatagrams")].map(|(file, start)| {
-        let text = fs::read_to_string(format!("/proc/net/{file}")).ok()?;
-        let mut rows = text.lines().filter_map(|line| line.strip_prefix(start));
-        rows.find_map(|row| row.split_whitespace().next()?.parse::<u64>().ok())
-    });
-    counts.into_iter().flatten().sum()
 }
 
 #[cfg(test)]

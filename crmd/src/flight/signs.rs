@@ -2,6 +2,7 @@
 //!
 //! The times in the file are by the monotonic clock, so the wall clock may be set between two runs.
 
+use host::file::{self, Options};
 use std::{collections::BTreeMap, fs, path::Path};
 
 /// The name of the file.
@@ -31,6 +32,6 @@ pub(super) fn read(path: &Path) -> Signs {
 
 /// If this fails, older signs stay, which are true as well.
 pub(super) fn write(path: &Path, signs: &Signs) {
-    let (beside, json) = (path.with_extension("new"), serde_json::to_vec(signs));
-    let _ = fs::write(&beside, json.unwrap_or_default()).and_then(|()| fs::rename(&beside, path));
+    let json = serde_json::to_vec(signs).unwrap_or_default();
+    let _ = file::replace(path, &*json, Options::unsynced(0o666).draft("recorder.new"));
 }

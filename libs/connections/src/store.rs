@@ -1,6 +1,7 @@
 //! The files through which a node's daemon passes lists to its agents. They last until the node boots.
 
 use crate::List;
+use host::file::{self, Options};
 use std::{
     fs, io,
     net::IpAddr,
@@ -73,9 +74,12 @@ impl Store {
 fn write(folder: &Path, name: &str, text: &str) -> io::Result<()> {
     let mut builder = fs::DirBuilder::new();
     builder.recursive(true).mode(0o700).create(folder)?;
-    let new = folder.join(format!(".{name}"));
-    fs::write(&new, text)?;
-    fs::rename(new, folder.join(name))
+    file::replace(
+        &folder.join(name),
+        text.as_bytes(),
+        Options::unsynced(0o666),
+    )
+    .map(drop)
 }
 
 #[cfg(test)]

@@ -13,7 +13,8 @@ use std::{
 #[derive(Clone, Copy, Debug)]
 pub struct Options<'a> {
     mode: u32,
-    is_synced: bool,
+    syncs_content: bool,
+    syncs_name: bool,
     draft: Option<&'a OsStr>,
 }
 
@@ -24,8 +25,18 @@ impl<'a> Options<'a> {
     pub const fn synced(mode: u32) -> Self {
         Self {
             mode,
-            is_synced: true,
+            syncs_content: true,
+            syncs_name: true,
             draft: None,
+        }
+    }
+
+    /// As [`Self::synced`], but a power cut may bring the old file back. The folder need not be readable.
+    #[must_use]
+    pub const fn content_synced(mode: u32) -> Self {
+        Self {
+            syncs_name: false,
+            ..Self::synced(mode)
         }
     }
 
@@ -33,8 +44,8 @@ impl<'a> Options<'a> {
     #[must_use]
     pub const fn unsynced(mode: u32) -> Self {
         Self {
-            is_synced: false,
-            ..Self::synced(mode)
+            syncs_content: false,
+            ..Self::content_synced(mode)
         }
     }
 
@@ -83,11 +94,11 @@ fn replace_from(
         new.open(draft)
     })?;
     fill(draft.as_file_mut())?;
-    if options.is_synced {
+    if options.syncs_content {
         draft.as_file().sync_all()?;
     }
     let file = draft.persist(path)?;
-    if options.is_synced {
+    if options.syncs_name {
         sync_folder_of(path)?;
     }
     Ok(file)

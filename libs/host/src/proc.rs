@@ -286,7 +286,7 @@ impl Entry {
     /// Returns the inode that identifies its namespace of a kind, such as `pid`, `mnt` or `net`.
     #[must_use]
     pub fn namespace(&self, kind: &str) -> Option<u64> {
-        Some(fs::metadata(self.folder.join("ns").join(kind)).ok()?.ino())
+        inode_in(&self.link(&format!("ns/{kind}"))?, kind)
     }
 
     /// Returns the file that it has open under this descriptor.
@@ -303,10 +303,7 @@ impl Entry {
 
     /// Lists the inodes of the sockets that it has open.
     pub fn sockets(&self) -> impl Iterator<Item = u64> + use<> {
-        self.open_files().filter_map(|file| {
-            let inode = file.to_str()?.strip_prefix("socket:[")?;
-            inode.strip_suffix(']')?.parse().ok()
-        })
+        self.open_files().filter_map(|it| inode_in(&it, "socket"))
     }
 
     /// Lists its threads.
@@ -421,6 +418,12 @@ impl Status {
     }
 }
 
+/// Parses the target of a link to something without a path, such as `socket:[7]`.
+fn inode_in(target: &Path, kind: &str) -> Option<u64> {
+    let inode = target.to_str()?.strip_prefix(kind)?.strip_prefix(":[")?;
+    inode.strip_suffix(']')?.parse().ok()
+}
+
 fn has_signal(mask: u64, signal: i32) -> bool {
     (1..=64).contains(&signal) && mask >> (signal - 1) & 1 == 1
 }
@@ -480,6 +483,7 @@ mod tests {
         assert_eq!(entry.owner(), Some(status.uid));
         assert!(entry.moved_bytes() > Some(0));
         assert_eq!(entry.threads().count(), 1);
+        assert_eq!(entry.namespace("net"), Some(own.namespace("net").unwrap()));
         assert!(!entry.is_in_container() && !entry.is_doomed());
         child.wait().unwrap();
         assert!(!entry.exists() && !entry.is_alive() && entry.arguments().is_empty());

@@ -6,7 +6,8 @@
 //!   leader's id and another start time proves that our group is gone.
 //! * Without a leader, a member must carry our mark in its environment.
 
-use crate::{Group, MARK_VARIABLE, procfs, supervise};
+use crate::{Group, MARK_VARIABLE, supervise};
+use host::proc::{self, Entry};
 use rustix::process::Signal;
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
@@ -26,14 +27,14 @@ pub enum Fate {
 
 /// Returns the living processes of the group; none if the group id now belongs to somebody else.
 pub fn members(group: &Group) -> Vec<i32> {
-    let found = procfs::members(group.pgid);
-    let ours = match procfs::stat(group.pgid) {
+    let found = supervise::members(group.pgid);
+    let ours = match Entry::of(group.pgid).stat() {
         Some(leader) => leader.start_time == group.start_time,
         None => {
             !group.mark.is_empty()
                 && found
                     .iter()
-                    .any(|m| procfs::has_variable(m.pid, MARK_VARIABLE, &group.mark))
+                    .any(|m| Entry::of(m.pid).has_variable(MARK_VARIABLE, &group.mark))
         }
     };
     if !ours {
@@ -45,17 +46,16 @@ pub fn members(group: &Group) -> Vec<i32> {
 /// Finds groups whose processes carry this mark, for a run whose process id was never recorded.
 /// Leaves out sessions of their own, which are services that the agent has started.
 pub fn find(mark: &str) -> Vec<Group> {
-    let marked: BTreeSet<i32> = procfs::all()
-        .iter()
-        .filter(|s| !s.is_dead() && s.session != s.group)
-        .filter(|s| procfs::has_variable(s.pid, MARK_VARIABLE, mark))
+    let marked: BTreeSet<i32> = proc::living()
+        .filter(|s| s.session != s.group)
+        .filter(|s| Entry::of(s.pid).has_variable(MARK_VARIABLE, mark))
         .map(|s| s.group)
         .collect();
     marked
         .into_iter()
         .map(|pgid| Group {
             pgid,
-            start_time: procfs::start_time(pgid).unwrap_or_default(),
+            start_time: proc::start_time(pgid).unwrap_or_default(),
             mark: mark.to_owned(),
         })
         .collect()

@@ -12,8 +12,6 @@ mod capture;
 mod inheritance;
 pub mod leftover;
 pub mod memory;
-mod named;
-mod procfs;
 pub mod remains;
 mod running_time;
 pub mod shell;
@@ -23,9 +21,8 @@ mod tasks;
 pub mod threads;
 
 pub use capture::Captured;
+pub use host::proc::below;
 pub use inheritance::close_files_on_exec;
-pub use named::named;
-pub use procfs::{below, start_time};
 pub use tasks::spawn;
 
 use serde::{Deserialize, Serialize};
@@ -267,7 +264,7 @@ impl Program {
         let pgid = child.id() as i32;
         let group = Group {
             pgid,
-            start_time: procfs::start_time(pgid).unwrap_or_default(),
+            start_time: host::proc::start_time(pgid).unwrap_or_default(),
             mark: self.mark,
         };
         let cancel = Arc::new(Notify::new());

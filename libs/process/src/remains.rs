@@ -1,6 +1,7 @@
 //! Finds and ends the processes that outlive a run of a program, including those that have left its process group.
 
-use crate::{Group, MARK_VARIABLE, procfs, supervise::PidFd};
+use crate::{Group, MARK_VARIABLE, supervise::PidFd};
+use host::proc::{self, Entry, Stat};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -18,7 +19,7 @@ pub struct Process {
 impl Process {
     /// Returns the living process with this id.
     pub fn with_id(pid: i32) -> Option<Self> {
-        procfs::stat(pid).filter(|s| !s.is_dead()).map(Self::of)
+        Entry::of(pid).stat().filter(|s| !s.is_dead()).map(Self::of)
     }
 
     /// Returns its id.
@@ -57,7 +58,7 @@ impl Process {
         }
     }
 
-    fn of(stat: procfs::Stat) -> Self {
+    fn of(stat: Stat) -> Self {
         Self {
             pid: stat.pid,
             start_time: stat.start_time,
@@ -69,10 +70,9 @@ impl Process {
 ///
 /// This reads the memory of other processes, and blocks for as long as one of them hangs with its memory locked.
 pub fn marked(run: &Group) -> Vec<Process> {
-    procfs::all()
-        .into_iter()
-        .filter(|s| !s.is_dead() && !s.is_kernel_thread && s.start_time >= run.start_time)
-        .filter(|s| procfs::has_variable(s.pid, MARK_VARIABLE, &run.mark))
+    proc::living()
+        .filter(|s| !s.is_kernel_thread && s.start_time >= run.start_time)
+        .filter(|s| Entry::of(s.pid).has_variable(MARK_VARIABLE, &run.mark))
         .map(Process::of)
         .collect()
 }

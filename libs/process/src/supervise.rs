@@ -1,6 +1,7 @@
 //! Watches one program until it ends, and kills its process group on timeout or cancellation.
 
-use crate::{End, Finished, capture::Stream, procfs};
+use crate::{End, Finished, capture::Stream};
+use host::proc::{self, Stat};
 use rustix::process::{
     Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, WaitIdStatus, kill_process_group, pidfd_open,
     pidfd_send_signal, waitid,
@@ -68,10 +69,15 @@ pub(crate) fn signal_group(pgid: i32, signal: Signal) {
     }
 }
 
+/// Returns the living processes of a group.
+pub(crate) fn members(pgid: i32) -> Vec<Stat> {
+    proc::living().filter(|it| it.group == pgid).collect()
+}
+
 /// Waits until the group has no living process, without polling.
 pub(crate) async fn group_ended(pgid: i32) {
     loop {
-        let members = procfs::members(pgid);
+        let members = members(pgid);
         if members.is_empty() {
             return;
         }
@@ -80,7 +86,7 @@ pub(crate) async fn group_ended(pgid: i32) {
                 continue;
             };
             // The id may have been reused between listing and opening.
-            if procfs::stat(member.pid).is_some_and(|s| s.start_time == member.start_time) {
+            if proc::start_time(member.pid) == Some(member.start_time) {
                 fd.ended().await;
             }
         }
@@ -181,7 +187,7 @@ async fn end_group(leader: &PidFd, pgid: i32, grace: Duration) -> Vec<i32> {
     if timeout(KILL_WAIT, all_ended()).await.is_ok() {
         return Vec::new();
     }
-    procfs::members(pgid).iter().map(|s| s.pid).collect()
+    members(pgid).iter().map(|s| s.pid).collect()
 }
 
 /// Writes the input and closes it. It is no error if the program does not read all of it.

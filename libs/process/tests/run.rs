@@ -51,7 +51,7 @@ async fn grandchildren_with_the_pipe_are_not_waited_for() {
     assert!(before.elapsed() < SECOND);
     // The group is left alone after a normal exit, because agents start services.
     let sleeper: i32 = done.stdout.text().trim().parse().unwrap();
-    assert!(process::start_time(sleeper).is_some());
+    assert!(host::proc::start_time(sleeper).is_some());
     end(sleeper);
 }
 

@@ -2,10 +2,11 @@
 //! what is in it, then the compressed lines.
 
 use crate::{ReadError, checksum, line, steps, store::Holdings};
+use host::file::{self, Options};
 use serde::{Deserialize, Serialize};
 use std::{
     fs::{self, File, OpenOptions},
-    io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom, Write as _},
+    io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom},
     os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
 };
@@ -68,15 +69,8 @@ impl Segment {
         }
         let mut content = checksum::add_to_header(&serde_json::to_vec(&header)?);
         content.extend(packed);
-        let (new, path) = (
-            directory.join(NEW),
-            directory.join(format!("{number:08}.lz4")),
-        );
-        let mut file = private().write(true).truncate(true).open(&new)?;
-        file.write_all(&content)?;
-        file.sync_all()?;
-        fs::rename(&new, &path)?;
-        File::open(directory)?.sync_all()?;
+        let path = directory.join(format!("{number:08}.lz4"));
+        file::replace(&path, &*content, Options::synced(0o600).draft(NEW))?;
         Self::open(path, number)
     }
 

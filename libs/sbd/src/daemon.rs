@@ -1,6 +1,7 @@
 //! Finds the sbd daemon of this host by the titles that its processes give themselves.
 
-use std::{fs, os::unix::fs::MetadataExt, path::Path};
+use host::proc::{self, Entry};
+use std::path::Path;
 
 const MAIN_TITLE: &str = "sbd: inquisitor";
 const WATCHER_TITLE: &str = "sbd: watcher: ";
@@ -21,7 +22,7 @@ impl Daemon {
     /// Returns the daemon of this host. Processes of other users and of containers are ignored.
     #[must_use]
     pub fn find() -> Option<Self> {
-        Self::find_in(Path::new("/proc"))
+        Self::find_in(Path::new(proc::ROOT))
     }
 
     /// The id of its main process.
@@ -41,20 +42,22 @@ impl Daemon {
         (self.pid, self.start_time)
     }
 
-    pub(crate) fn find_in(proc: &Path) -> Option<Self> {
-        let entries = fs::read_dir(proc).ok()?.flatten();
-        let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        let all: Vec<Process> = pids.filter_map(|pid| Process::of_sbd(proc, pid)).collect();
+    pub(crate) fn find_in(root: &Path) -> Option<Self> {
+        let own = Entry::own_in(root);
+        let all = Vec::from_iter(proc::all_in(root).filter_map(|it| Process::of_sbd(it, &own)));
         // A watcher has the title of its parent until it has found its slot.
         let mains = || all.iter().filter(|process| process.title == MAIN_TITLE);
-        let roots = mains().filter(|process| mains().all(|other| other.pid != process.parent));
+        let roots =
+            mains().filter(|process| mains().all(|other| other.entry.pid() != process.parent));
         let main = roots.min_by_key(|process| process.start_time)?;
-        let children = all.iter().filter(|process| process.parent == main.pid);
+        let children = all
+            .iter()
+            .filter(|process| process.parent == main.entry.pid());
         let watched = children.filter_map(|process| process.title.strip_prefix(WATCHER_TITLE));
         Some(Self {
-            pid: main.pid,
+            pid: main.entry.pid(),
             start_time: main.start_time,
-            has_watchdog: holds_watchdog(&proc.join(main.pid.to_string())),
+            has_watchdog: holds_watchdog(&main.entry),
             watches_pacemaker: watched
                 .clone()
                 .any(|what| matches!(what, "Pacemaker" | "Cluster")),
@@ -64,7 +67,7 @@ impl Daemon {
 }
 
 struct Process {
-    pid: i32,
+    entry: Entry,
     parent: i32,
     start_time: u64,
     title: String,
@@ -72,32 +75,24 @@ struct Process {
 
 impl Process {
     /// Reads the title last, because that can block for a process that waits for a disk.
-    fn of_sbd(proc: &Path, pid: i32) -> Option<Self> {
-        let dir = proc.join(pid.to_string());
-        let text = |file| fs::read_to_string(dir.join(file)).ok();
-        let owner = |dir: &Path| {
-            let namespace = fs::read_link(dir.join("ns/pid")).ok();
-            Some((fs::metadata(dir).ok()?.uid(), namespace))
-        };
-        if text("comm")? != "sbd\n" || owner(&dir)? != owner(&proc.join("self"))? {
+    fn of_sbd(entry: Entry, own: &Entry) -> Option<Self> {
+        let owner = |it: &Entry| Some((it.owner()?, it.namespace("pid")));
+        if entry.name()? != "sbd" || owner(&entry)? != owner(own)? {
             return None;
         }
-        let stat = text("stat")?;
-        let field = |at| stat.rsplit_once(')')?.1.split_whitespace().nth(at);
+        let stat = entry.stat()?;
         Some(Self {
-            pid,
-            parent: field(1)?.parse().ok()?,
-            start_time: field(19)?.parse().ok()?,
-            title: text("cmdline")?.split('\0').next()?.trim_end().to_owned(),
+            parent: stat.parent,
+            start_time: stat.start_time,
+            title: entry.arguments().first()?.to_str()?.trim_end().to_owned(),
+            entry,
         })
     }
 }
 
 /// The kernel calls its watchdogs `watchdog`, `watchdog0` and so on.
-fn holds_watchdog(process: &Path) -> bool {
-    let descriptors = fs::read_dir(process.join("fd")).into_iter().flatten();
-    let mut files = descriptors.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
-    files.any(|file| {
+fn holds_watchdog(process: &Entry) -> bool {
+    process.open_files().any(|file| {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         name.trim_end_matches(|c: char| c.is_ascii_digit()) == "watchdog"
     })

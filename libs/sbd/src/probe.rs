@@ -47,7 +47,7 @@ impl Probe {
     pub fn new(node: &str, run_dir: &Path) -> Self {
         Self {
             node: node.to_owned(),
-            proc: "/proc".into(),
+            proc: host::proc::ROOT.into(),
             disks_file: run_dir.join(DISKS_FILE),
             run: (0, 0),
             disks: BTreeSet::new(),
@@ -147,7 +147,7 @@ mod tests {
 
         fn process(&self, pid: i32, parent: i32, title: &str) {
             fs::create_dir_all(self.path(&format!("{pid}/fd"))).unwrap();
-            let stat = format!("{pid} (sbd) S {parent}{}", " 0".repeat(20));
+            let stat = format!("{pid} (sbd) S {parent}{}", " 0".repeat(48));
             for (file, text) in [("comm", "sbd\n"), ("stat", &stat), ("cmdline", title)] {
                 fs::write(self.path(&format!("{pid}/{file}")), text).unwrap();
             }

@@ -1,10 +1,9 @@
 //! Writes files that survive a power cut: a new file is written, fsynced and renamed over the old one, and the
 //! directory is fsynced. A reader sees either the old content or the new, never a part.
 
+use host::file::{self, Options};
 use std::{
-    fs::{File, OpenOptions},
-    io::{self, Write},
-    os::unix::fs::OpenOptionsExt,
+    io,
     path::{Path, PathBuf},
 };
 
@@ -43,10 +42,10 @@ impl FileError {
 /// # Ok::<(), transport::durable::FileError>(())
 /// ```
 pub fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), FileError> {
-    let beside = beside(path);
-    write_beside(&beside, content, mode).map_err(|e| FileError::new(path, "write", e))?;
-    std::fs::rename(&beside, path).map_err(|e| FileError::new(path, "replace", e))?;
-    sync_directory(path)
+    let replaced = file::replace(path, content, Options::synced(mode));
+    replaced
+        .map(drop)
+        .map_err(|e| FileError::new(path, "write", e))
 }
 
 /// Creates the directory and its parents, durably.
@@ -80,34 +79,8 @@ pub fn remove(path: &Path) -> Result<(), FileError> {
     }
 }
 
-fn beside(path: &Path) -> PathBuf {
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(format!(".new{}", std::process::id()));
-    path.with_file_name(name)
-}
-
-fn write_beside(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
-    match std::fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(mode)
-        .open(path)?;
-    file.write_all(content)?;
-    file.sync_all()
-}
-
 fn sync_directory(path: &Path) -> Result<(), FileError> {
-    let parent = match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new("."),
-    };
-    File::open(parent)
-        .and_then(|dir| dir.sync_all())
-        .map_err(|e| FileError::new(path, "fsync the directory of", e))
+    file::sync_folder_of(path).map_err(|e| FileError::new(path, "fsync the directory of", e))
 }
 
 #[cfg(test)]

@@ -150,13 +150,10 @@ fn boot_id() -> Result<String, FileError> {
 }
 
 /// Returns when the first process started, in the kernel's ticks since its boot (proc(5), `starttime`).
-fn first_process_started() -> Result<String, FileError> {
-    let path = Path::new("/proc/1/stat");
-    let stat = std::fs::read_to_string(path).map_err(|e| FileError::new(path, "read", e))?;
-    // The second field is a name in parentheses, which may contain anything.
-    let after_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
-    let started = after_name.split_whitespace().nth(19);
-    Ok(started.unwrap_or_default().to_owned())
+fn first_process_started() -> Result<u64, FileError> {
+    let hidden = || std::io::Error::other("this user cannot see the first process");
+    host::proc::start_time(1)
+        .ok_or_else(|| FileError::new(Path::new("/proc/1/stat"), "read", hidden()))
 }
 
 /// Returns what the twin of a counter and then the counter itself say, as far as they can be read.
@@ -279,6 +276,6 @@ mod tests {
     #[test]
     fn the_kernel_tells_its_boot() {
         assert_eq!(boot_id().unwrap().len(), 36);
-        assert!(first_process_started().unwrap().parse::<u64>().is_ok());
+        assert!(first_process_started().unwrap() <= host::proc::now_ticks());
     }
 }

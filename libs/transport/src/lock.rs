@@ -88,7 +88,7 @@ pub fn holder(path: &Path) -> Result<Option<u32>, LockError> {
             return Ok(None);
         }
         match written_pid(&mut file) {
-            Some(pid) if Path::new(&format!("/proc/{pid}")).exists() => return Ok(Some(pid)),
+            Some(pid) if host::proc::Entry::of(pid.cast_signed()).exists() => return Ok(Some(pid)),
             _ if Instant::now() >= until => return Ok(None),
             _ => sleep(Duration::from_millis(5)),
         }

@@ -1,5 +1,9 @@
 //! Records what an agent may have created on this machine: processes, mounts, addresses, routes.
 
+use host::{
+    proc::{self, Entry},
+    sockets::Protocol,
+};
 use nix::{
     ifaddrs::getifaddrs,
     sys::signal::{Signal, kill},
@@ -7,7 +11,7 @@ use nix::{
 };
 use std::{
     collections::BTreeSet,
-    fs,
+    ffi::OsString,
     path::{Path, PathBuf},
 };
 
@@ -27,9 +31,9 @@ impl Snapshot {
     /// so their children are left out.
     pub(super) fn now(ancestor_pid: i32, initial: &Self) -> Self {
         let me = i32::try_from(std::process::id()).unwrap_or_default();
-        let mut processes: BTreeSet<Process> = process::below(ancestor_pid).into_iter().collect();
+        let mut processes: BTreeSet<Process> = proc::below(ancestor_pid).into_iter().collect();
         for (older, _) in initial.processes.iter().filter(|p| exists(p)) {
-            for child in process::below(*older) {
+            for child in proc::below(*older) {
                 processes.remove(&child);
             }
         }
@@ -66,7 +70,7 @@ impl Snapshot {
     /// Describes the new processes that have the name of one of `first`, and run beside it without being its workers.
     pub(super) fn doubles(&self, first: &[Process], before: &Self) -> Vec<String> {
         let first = Vec::from_iter(first.iter().filter(|it| runs(it)).map(|(pid, _)| *pid));
-        let workers = Vec::from_iter(first.iter().flat_map(|pid| process::below(*pid)));
+        let workers = Vec::from_iter(first.iter().flat_map(|pid| proc::below(*pid)));
         let mut later = self.new_processes(before);
         later.retain(|it| !first.contains(&it.0) && !workers.contains(it));
         let doubles = later.into_iter().filter_map(|(pid, _)| {
@@ -82,18 +86,14 @@ impl Snapshot {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct CommandLine {
     executable: Option<PathBuf>,
-    words: Vec<String>,
+    words: Vec<OsString>,
 }
 
 impl CommandLine {
     pub(super) fn of_all(processes: &[Process]) -> Vec<Self> {
-        let all = processes.iter().map(|(pid, _)| {
-            let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-            let line = String::from_utf8_lossy(&line);
-            Self {
-                executable: fs::read_link(format!("/proc/{pid}/exe")).ok(),
-                words: line.split('\0').map(str::to_owned).collect(),
-            }
+        let all = processes.iter().map(|(pid, _)| Self {
+            executable: Entry::of(*pid).executable(),
+            words: Entry::of(*pid).arguments(),
         });
         all.collect()
     }
@@ -113,21 +113,17 @@ impl CommandLine {
 
 /// Whether a process waits for TCP connections.
 pub(super) fn listens((pid, _): &Process) -> bool {
-    let listening = |words: &[&str]| match words {
-        [_, _, _, "0A", _, _, _, _, _, inode, ..] => Some(format!("socket:[{inode}]")),
-        _ => None,
-    };
-    let files = ["tcp", "tcp6"].map(|file| format!("/proc/{pid}/net/{file}"));
-    let sockets = files.iter().flat_map(|file| table(file, listening));
-    let sockets = BTreeSet::from_iter(sockets.map(PathBuf::from));
-    let open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter();
-    let mut open = open.flatten().flatten();
-    open.any(|file| fs::read_link(file.path()).is_ok_and(|it| sockets.contains(&it)))
+    let process = Entry::of(*pid);
+    let listeners = Protocol::Tcp
+        .listeners_seen_by(&process)
+        .unwrap_or_default();
+    process
+        .sockets()
+        .any(|inode| listeners.iter().any(|it| it.inode == inode))
 }
 
 fn name(pid: i32) -> String {
-    let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-    name.trim().to_owned()
+    Entry::of(pid).name().unwrap_or_default()
 }
 
 /// Sends a signal to those of the processes that still exist.
@@ -140,17 +136,16 @@ pub(super) fn signal(processes: &[Process], signal: Signal) {
 
 /// Whether a process has not ended, even if its parent has yet to notice that.
 pub(super) fn runs(process: &Process) -> bool {
-    let command = fs::read(format!("/proc/{}/cmdline", process.0));
-    exists(process) && command.is_ok_and(|it| !it.is_empty())
+    exists(process) && !Entry::of(process.0).arguments().is_empty()
 }
 
 fn exists((pid, started): &Process) -> bool {
-    process::start_time(*pid) == Some(*started)
+    proc::start_time(*pid) == Some(*started)
 }
 
-/// Parses each line of a kernel table.
+/// Parses each line of one of the kernel's tables for this process.
 fn table(file: &str, of_line: fn(&[&str]) -> Option<String>) -> impl Iterator<Item = String> {
-    let text = fs::read_to_string(file).unwrap_or_default();
+    let text = Entry::own().text(file).unwrap_or_default();
     let lines: Vec<String> = text
         .lines()
         .filter_map(|line| of_line(&line.split_whitespace().collect::<Vec<_>>()))
@@ -159,14 +154,14 @@ fn table(file: &str, of_line: fn(&[&str]) -> Option<String>) -> impl Iterator<It
 }
 
 fn mounts() -> impl Iterator<Item = String> {
-    table("/proc/self/mountinfo", |words| {
+    table("mountinfo", |words| {
         Some(format!("mount {}", words.get(4)?))
     })
 }
 
 /// The routes, with names and numbers as the kernel writes them: they are only compared.
 fn routes() -> impl Iterator<Item = String> {
-    table("/proc/self/net/route", |words| {
+    table("net/route", |words| {
         let [device, to, gateway, _, _, _, _, mask, ..] = words else {
             return None;
         };

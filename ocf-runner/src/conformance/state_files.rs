@@ -81,9 +81,9 @@ impl StateFiles {
     /// The processes that the resource's named pid files hold, if they are younger than the test. Another daemon may have started them.
     pub(super) fn servers(&self) -> Vec<Process> {
         let began = i32::try_from(std::process::id()).ok();
-        let began = began.and_then(process::start_time).unwrap_or(u64::MAX);
+        let began = began.and_then(host::proc::start_time).unwrap_or(u64::MAX);
         let pids = self.named.iter().filter_map(|file| pid_in(file));
-        let servers = pids.filter_map(|pid| Some((pid, process::start_time(pid)?)));
+        let servers = pids.filter_map(|pid| Some((pid, host::proc::start_time(pid)?)));
         servers.filter(|(_, started)| *started >= began).collect()
     }
 
@@ -105,7 +105,7 @@ impl StateFiles {
         if pid.is_some_and(|pid| pids.contains(&pid)) {
             return true;
         }
-        let is_of_another = pid.and_then(process::start_time).is_some();
+        let is_of_another = pid.and_then(host::proc::start_time).is_some();
         let is_volatile = self.volatile.iter().any(|dir| file.starts_with(dir));
         let words = |text: &str| format!("-{}-", text.replace(['.', '_'], "-"));
         let name = file.file_name().unwrap_or_default().to_string_lossy();

@@ -9,7 +9,6 @@ use signal_hook::{
     low_level,
 };
 use std::{
-    fs,
     sync::{OnceLock, mpsc},
     thread,
     time::{Duration, Instant},
@@ -91,9 +90,6 @@ fn listen(mut signals: Signals, notices: Notices) {
 
 /// Whether the caller has shielded this process from a signal, as `nohup` does.
 fn is_ignored(signal: i32) -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status
-        .lines()
-        .find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & (1 << (signal - 1)) != 0)
+    let status = host::proc::Entry::own().status();
+    status.is_some_and(|it| it.ignores(signal))
 }

@@ -224,7 +224,7 @@ fn is_member() -> bool {
 fn running_domain() -> Option<String> {
     let paths = Config::load(&config::path(None)).ok()?.paths;
     let pid = lock::holder(&paths.lock_file(supervise::SUPERVISOR)).ok()??;
-    let label = fs::read_to_string(format!("/proc/{pid}/attr/current")).ok()?;
+    let label = host::proc::Entry::of(pid.cast_signed()).text("attr/current")?;
     Some(labels::type_of(&label).to_owned())
 }
 

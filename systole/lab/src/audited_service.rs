@@ -7,6 +7,7 @@ use crate::{
     events::Event,
     layout::IN_NODE_OWN,
 };
+use host::proc::{self, Entry};
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
     fs::{FlockOperation, flock},
@@ -65,20 +66,18 @@ impl Hold {
 
     /// Finds a holder whose pid file is lost. The host also sees the holders on a lab's nodes, where the same path is another file.
     fn forgotten(&self) -> Option<Pid> {
-        let mounts = |pid: &str| fs::read_link(format!("/proc/{pid}/ns/mnt")).ok();
-        let mut entries = fs::read_dir("/proc").ok()?.flatten();
-        entries.find_map(|entry| {
-            let name = entry.file_name().into_string().ok()?;
-            let pid = Pid::from_raw(name.parse().ok()?)?;
-            (self.is_holder(pid) && mounts(&name)? == mounts("self")?).then_some(pid)
+        let mounts = Entry::own().namespace("mnt")?;
+        proc::all().find_map(|process| {
+            let pid = Pid::from_raw(process.pid())?;
+            (self.is_holder(pid) && process.namespace("mnt")? == mounts).then_some(pid)
         })
     }
 
     fn is_holder(&self, pid: Pid) -> bool {
-        let line = fs::read(format!("/proc/{}/cmdline", pid.as_raw_nonzero())).unwrap_or_default();
-        let words = Vec::from_iter(line.split(|byte| *byte == 0));
+        let arguments = Entry::of(pid.as_raw_nonzero().get()).arguments();
+        let words = Vec::from_iter(arguments.iter().map(|it| it.as_encoded_bytes()));
         let file = self.pid_file.as_os_str().as_encoded_bytes();
-        matches!(words[..], [_, b"lab", b"hold", b"run", .., last, b""] if last == file)
+        matches!(words[..], [_, b"lab", b"hold", b"run", .., last] if last == file)
     }
 
     /// The agent's start action. When it returns, the holder is running.

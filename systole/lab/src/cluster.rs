@@ -22,6 +22,7 @@ use diagnosis::{
     drill::{Effect, Forecast, failures},
     status::starts_nothing,
 };
+use host::file::{Options, replace};
 use protocol::{request::Request, view::NodeView};
 use scheduler::view::View;
 use std::{
@@ -180,9 +181,9 @@ impl<'a> Cluster<'a> {
     fn supervise(&self, node: &str) -> Result<(), LabError> {
         let file = init::service_file(&self.lab.layout().node(node));
         // The node's first process polls for this file and must never see it half-written.
-        let whole = file.with_extension("new");
-        fs::write(&whole, Inside::of(self.lab.layout(), node).service())
-            .and_then(|()| fs::rename(&whole, &file))
+        let service = Inside::of(self.lab.layout(), node).service();
+        replace(&file, service.as_bytes(), Options::unsynced(0o666))
+            .map(drop)
             .during(|| format!("write {}", file.display()))
     }
 

@@ -274,16 +274,8 @@ fn service_log(own: &Path, name: &str) -> io::Result<File> {
 /// Kills the processes of this node that run one of our programs, either under its own name or as the first word after `systole`.
 pub(crate) fn crash_program(name: &str) -> Result<(), LabError> {
     let mut killed = 0;
-    for entry in fs::read_dir("/proc")
-        .during(|| "read /proc".into())?
-        .flatten()
-    {
-        let pid = entry
-            .file_name()
-            .to_str()
-            .and_then(|n| n.parse().ok())
-            .and_then(Pid::from_raw);
-        let Some(pid) = pid.filter(|_| runs(&entry.path(), name)) else {
+    for process in host::proc::all() {
+        let Some(pid) = Pid::from_raw(process.pid()).filter(|_| runs(&process, name)) else {
             continue;
         };
         kill_process(pid, Signal::KILL)
@@ -297,13 +289,9 @@ pub(crate) fn crash_program(name: &str) -> Result<(), LabError> {
     }
 }
 
-fn runs(process: &Path, name: &str) -> bool {
-    let line = fs::read(process.join("cmdline")).unwrap_or_default();
-    let line = String::from_utf8_lossy(&line).into_owned();
-    let mut words = line.split('\0');
-    let program = words
-        .next()
-        .and_then(|w| w.rsplit('/').next())
-        .unwrap_or_default();
-    program == name || (program == "systole" && words.next() == Some(name))
+fn runs(process: &host::proc::Entry, name: &str) -> bool {
+    let words = process.arguments();
+    let program = words.first().and_then(|it| Path::new(it).file_name());
+    let program = program.unwrap_or_default();
+    program == name || (program == "systole" && words.get(1).is_some_and(|it| it == name))
 }

@@ -73,15 +73,15 @@ pub(crate) fn end_descendants() {
 
 /// Whether one process is a descendant of another.
 pub(crate) fn is_below(pid: i32, ancestor: u32) -> bool {
-    let all = i32::try_from(ancestor).map(process::below);
+    let all = i32::try_from(ancestor).map(host::proc::below);
     all.is_ok_and(|all| all.iter().any(|(other, _)| *other == pid))
 }
 
 /// All are stopped first, so that none sees another die and reacts.
 fn kill_descendants() {
-    let all = process::below(getpid().as_raw_nonzero().get());
+    let all = host::proc::below(getpid().as_raw_nonzero().get());
     for signal in [Signal::STOP, Signal::KILL] {
-        let same = |(pid, started): &&(i32, u64)| process::start_time(*pid) == Some(*started);
+        let same = |(pid, started): &&(i32, u64)| host::proc::start_time(*pid) == Some(*started);
         for pid in all.iter().filter(same).filter_map(|p| Pid::from_raw(p.0)) {
             // It may have ended since.
             let _ = kill_process(pid, signal);

@@ -5,6 +5,7 @@ use crate::{
     layout::{Layout, Spec},
     loopback, network, wire,
 };
+use host::proc::{self, Entry};
 use rustix::process::{Pid, Signal, kill_process};
 use std::{
     fs::{self, File},
@@ -90,8 +91,9 @@ impl Machine {
             State::Running(running) if !self.has_links => {
                 loopback::is_below(pid, running.booter.id())
             }
-            _ => fs::metadata(format!("/proc/{pid}/ns/net"))
-                .is_ok_and(|m| self.owns_network(m.ino())),
+            _ => Entry::of(pid)
+                .namespace("net")
+                .is_some_and(|it| self.owns_network(it)),
         }
     }
 
@@ -249,19 +251,17 @@ impl Machine {
             return said(format!("{} is not running", self.name));
         };
         let signal = if paused { Signal::STOP } else { Signal::CONT };
-        let is_inside = |pid: &u32| {
-            let network = fs::metadata(format!("/proc/{pid}/ns/net"));
-            *pid != running.booter.id() && network.is_ok_and(|m| self.owns_network(m.ino()))
+        let is_inside = |process: &Entry| {
+            process.pid() != running.booter.id().cast_signed()
+                && process
+                    .namespace("net")
+                    .is_some_and(|it| self.owns_network(it))
         };
         // The second round finds processes that were started during the first.
         for _ in 0..2 {
-            let all = fs::read_dir("/proc").during(|| "list the processes".into())?;
-            let all = all
-                .flatten()
-                .filter_map(|e| e.file_name().to_str()?.parse().ok());
-            for pid in all
+            for pid in proc::all()
                 .filter(is_inside)
-                .filter_map(|pid| Pid::from_raw(pid.try_into().ok()?))
+                .filter_map(|it| Pid::from_raw(it.pid()))
             {
                 // It may have ended since.
                 let _ = kill_process(pid, signal);

@@ -2,6 +2,7 @@
 
 use super::{share::Share, subnet};
 use crate::THREADS;
+use host::file::{Options, replace};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -95,9 +96,8 @@ impl Accounts {
             let accounts = locked(&all).clone().into_iter();
             let kept =
                 BTreeMap::from_iter(accounts.map(|(name, it)| (name, it.known().kept.clone())));
-            let (text, draft) = (serde_json::to_vec(&kept), file.with_extension("new"));
-            let written = fs::write(&draft, text.unwrap_or_default());
-            if let Err(error) = written.and_then(|()| fs::rename(&draft, &*file)) {
+            let text = serde_json::to_vec(&kept).unwrap_or_default();
+            if let Err(error) = replace(&file, &*text, Options::unsynced(0o666)) {
                 tracing::warn!("cannot write {}: {error}", file.display());
             }
         });

@@ -3,7 +3,7 @@
 //! Systole would either not know about the resources that Pacemaker is running, or start them a second time.
 
 use super::Failure;
-use std::fs;
+use host::proc::{self, Entry};
 use transport::{config::Config, members::List};
 
 /// The process names of the Corosync and Pacemaker daemons, cut to the kernel's limit of 15 characters. `packaging/rpm/refuse.lua` has the same
@@ -21,7 +21,7 @@ const LOG: &str = "raft.redb";
 
 /// Returns an error that names the processes if a daemon of Pacemaker or Corosync is running on this machine.
 pub(super) fn fail_if_pacemaker_is_running() -> Result<(), Failure> {
-    let found = process::named(&DAEMONS).into_iter();
+    let found = proc::named(&DAEMONS).into_iter();
     let real = found.filter(|(pid, _)| !is_ours(*pid));
     let real = Vec::from_iter(real.map(|(pid, name)| format!("{name} (process {pid})")));
     if real.is_empty() {
@@ -54,11 +54,14 @@ fn is_witness(config: &Config) -> bool {
 /// Returns whether a process runs a Systole executable. The process name does not tell, because Systole's compatibility programs use the names
 /// of the Pacemaker and Corosync daemons.
 fn is_ours(pid: i32) -> bool {
-    let program = fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
+    let program = Entry::of(pid).executable().unwrap_or_default();
     let name = program.file_name().unwrap_or_default();
     // Our `pacemakerd` is a script for a moment, and no real daemon is one.
-    let command = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    name.to_string_lossy().starts_with("systole") || command.starts_with(b"/bin/sh\0")
+    let is_script = Entry::of(pid)
+        .arguments()
+        .first()
+        .is_some_and(|it| it == "/bin/sh");
+    name.to_string_lossy().starts_with("systole") || is_script
 }
 
 #[cfg(test)]

@@ -114,8 +114,9 @@ fn orphaned(config: &Config) -> Option<Claim> {
         .filter(|text| text.contains(cib::marks::DRILL))?;
     let claim = Claim::find(&source::read_file(&copy).ok()?)?;
     let (_, pid) = claim.token.split_once('-')?;
-    let words = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    let has = |word| words.split('\0').any(|known| known == word);
+    let process = pid.parse().map(host::proc::Entry::of);
+    let words = process.map(|it| it.arguments()).unwrap_or_default();
+    let has = |word: &str| words.iter().any(|known| known == word);
     let is_running = has("drill") && !has("guard");
     (claim.node == config.node.name && !is_running).then_some(claim)
 }

@@ -6,7 +6,6 @@ use cib::Element;
 use client::{agents, source::Source};
 use ocf_agents::check::suggest_check_for_server;
 use proto::tasks::{Inventory, task::Kind};
-use std::fs;
 
 /// The request for a suggested health check is sent as an inventory task, whose otherwise empty `<configuration>` has these three
 /// attributes. A node whose version does not know them answers with an empty inventory.
@@ -55,10 +54,9 @@ pub(super) fn answer(question: &Element) -> Option<String> {
 /// Whether the process `pid` was started by the OCF agent of `resource`. A server normally inherits `OCF_RESOURCE_INSTANCE` from its agent.
 /// Some servers overwrite their environment to set their process title, so a process named like the agent's type, `kind`, counts too.
 fn process_belongs_to_resource(pid: i32, resource: &str, kind: &str) -> bool {
-    let read = |name| fs::read(format!("/proc/{pid}/{name}")).unwrap_or_default();
-    let variable = format!("OCF_RESOURCE_INSTANCE={resource}");
-    read("comm").trim_ascii_end() == kind.as_bytes()
-        || read("environ")
-            .split(|byte| *byte == 0)
-            .any(|it| it == variable.as_bytes())
+    let process = host::proc::Entry::of(pid);
+    process.name().is_some_and(|it| it == kind)
+        || process
+            .variable("OCF_RESOURCE_INSTANCE")
+            .is_some_and(|it| it == resource)
 }

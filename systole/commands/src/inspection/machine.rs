@@ -185,7 +185,7 @@ pub(super) fn libvirt_answers(hypervisor: Option<&str>) -> bool {
 
 /// The name of the service of systemd that a process belongs to.
 pub(crate) fn unit_of(pid: i32) -> Option<String> {
-    let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
+    let groups = host::proc::Entry::of(pid).text("cgroup")?;
     let mut names = groups.rsplit(['/', '\n']);
     names.find(|it| it.ends_with(".service")).map(str::to_owned)
 }

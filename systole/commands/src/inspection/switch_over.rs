@@ -11,7 +11,7 @@ use ocf_agents::{
     script::obstacles,
 };
 use scheduler::{Reading, view::View};
-use std::{collections::BTreeMap, fs, net::IpAddr};
+use std::{collections::BTreeMap, net::IpAddr};
 
 type Parameters = BTreeMap<String, String>;
 /// What is wrong, and what to do about it.
@@ -106,8 +106,7 @@ fn of_command(subject: &str, line: &str, user: Option<&String>) -> Vec<Obstacle>
 }
 
 fn keepalived_runs() -> bool {
-    let mut processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    processes.any(|it| fs::read(it.path().join("comm")).is_ok_and(|name| name == b"keepalived\n"))
+    host::proc::all().any(|it| it.name().is_some_and(|name| name == "keepalived"))
 }
 
 /// Whether this node has the first address of a `vip`.

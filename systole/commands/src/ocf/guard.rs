@@ -116,7 +116,7 @@ fn cluster() -> Result<Option<(Element, String)>, Failure> {
         Err(DaemonError::Config(_) | DaemonError::Local(LocalError::NotRunning { .. })) => {}
         Err(error) => return Err(source::of_daemon(error)),
     }
-    if process::named(&EXECUTORS).is_empty() {
+    if host::proc::named(&EXECUTORS).is_empty() {
         return Ok(None);
     }
     let document = source::read_file(Path::new(PACEMAKER))?;

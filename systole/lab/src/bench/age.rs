@@ -220,8 +220,8 @@ impl<'c> Ageing<'c> {
         let memory_kib: u64 = daemons.values().map(|daemon| daemon.pss_kib).sum();
         let descriptors = daemons
             .keys()
-            .flat_map(|process| fs::read_dir(process.join("fd")));
-        let descriptors = descriptors.flatten().count();
+            .flat_map(|pid| host::proc::Entry::of(*pid).open_files());
+        let descriptors = descriptors.count();
         let disk = bytes_on_disk(&layout.node(old).join("root/var/lib/systole"));
         let repeated = |measure: &dyn Fn() -> Result<f64, LabError>| {
             let all: Result<Vec<f64>, _> = (0..RUNS).map(|_| measure()).collect();

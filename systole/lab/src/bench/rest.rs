@@ -4,10 +4,10 @@
 use super::{Figures, remove};
 use crate::{cluster::Cluster, error::LabError, layout::Layout};
 use clap::Args;
+use host::proc::{self, Entry};
 use std::{
     collections::BTreeMap,
-    fs,
-    path::{Path, PathBuf},
+    path::Path,
     thread::sleep,
     time::{Duration, Instant},
 };
@@ -68,8 +68,8 @@ fn look_for_a_while(
     let (mut most_cpu, mut most_pss) = (0.0_f64, 0.0_f64);
     for node in nodes {
         let of_node = || after.iter().filter(|(_, p)| p.node == *node);
-        let used = of_node().map(|(path, p)| {
-            let then = before.get(path).map_or(p.cpu_ns, |b| b.cpu_ns);
+        let used = of_node().map(|(pid, p)| {
+            let then = before.get(pid).map_or(p.cpu_ns, |b| b.cpu_ns);
             p.cpu_ns - then.min(p.cpu_ns)
         });
         let cpu = used.sum::<u64>() as f64 / elapsed_ns * 100.0;
@@ -87,41 +87,34 @@ fn look_for_a_while(
     Ok(())
 }
 
-/// Returns our daemons in the lab's nodes.
-pub(super) fn processes(layout: &Layout, nodes: &[String]) -> BTreeMap<PathBuf, Process> {
-    let Ok(listing) = fs::read_dir("/proc") else {
-        return BTreeMap::new();
-    };
-    let paths = listing.flatten().map(|entry| entry.path());
-    paths
-        .filter_map(|path| Some((path.clone(), look(&path, layout, nodes)?)))
+/// Returns our daemons in the lab's nodes, by their process ids.
+pub(super) fn processes(layout: &Layout, nodes: &[String]) -> BTreeMap<i32, Process> {
+    proc::all()
+        .filter_map(|it| Some((it.pid(), look(&it, layout, nodes)?)))
         .collect()
 }
 
-fn look(process: &Path, layout: &Layout, nodes: &[String]) -> Option<Process> {
-    let words = fs::read(process.join("cmdline")).ok()?;
-    let words = String::from_utf8_lossy_owned(words);
-    let mut words = words.split('\0').map(|w| w.rsplit('/').next().unwrap_or(w));
-    let daemon = words
-        .by_ref()
+fn look(process: &Entry, layout: &Layout, nodes: &[String]) -> Option<Process> {
+    let words = process.arguments();
+    let mut names = words
+        .iter()
         .take(2)
-        .find_map(|w| DAEMONS.into_iter().find(|d| *d == w))?;
-    let mounts = fs::read_to_string(process.join("mountinfo")).ok()?;
-    if !mounts.contains(&*layout.dir().to_string_lossy()) {
+        .filter_map(|it| Path::new(it).file_name());
+    let daemon = names.find_map(|name| DAEMONS.into_iter().find(|it| name == *it))?;
+    if !process
+        .text("mountinfo")?
+        .contains(&*layout.dir().to_string_lossy())
+    {
         return None;
     }
-    let environment = fs::read(process.join("environ")).ok()?;
-    let environment = String::from_utf8_lossy_owned(environment);
-    let mut variables = environment.split('\0');
-    let node = variables.find_map(|v| v.strip_prefix("SYSTOLE_LAB_NODE="))?;
-    let node = nodes.iter().find(|n| *n == node)?.clone();
-    let tasks = fs::read_dir(process.join("task")).ok()?.flatten();
-    let used = tasks.filter_map(|task| {
-        let text = fs::read_to_string(task.path().join("schedstat")).ok()?;
+    let node = process.variable("SYSTOLE_LAB_NODE")?;
+    let node = nodes.iter().find(|it| node == it.as_str())?.clone();
+    let used = process.threads().filter_map(|thread| {
+        let text = thread.text("schedstat")?;
         text.split_whitespace().next()?.parse::<u64>().ok()
     });
     let cpu_ns = used.sum();
-    let memory = fs::read_to_string(process.join("smaps_rollup")).ok()?;
+    let memory = process.text("smaps_rollup")?;
     let mut lines = memory.lines();
     let pss = lines.find_map(|l| l.strip_prefix("Pss:"))?;
     let pss_kib = pss.split_whitespace().next()?.parse().ok()?;

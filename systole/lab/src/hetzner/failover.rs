@@ -1,6 +1,7 @@
 //! Robot's failover addresses, which are also the cloud's floating ones. The routes are files that all nodes share, because each node runs the service for itself.
 
 use super::api::Route;
+use host::file::{Options, replace};
 use serde::{Deserialize, Serialize};
 use std::{
     fs, io,
@@ -66,9 +67,8 @@ impl Failover<'_> {
             ends: SystemTime::now() + self.takes,
         };
         // Other nodes read the file meanwhile.
-        let draft = self.dir.join(format!("draft-{address}-{to}"));
-        fs::write(&draft, serde_json::to_vec(&switch)?)?;
-        fs::rename(draft, self.file(address))
+        let json = serde_json::to_vec(&switch)?;
+        replace(&self.file(address), &*json, Options::unsynced(0o666)).map(drop)
     }
 
     fn file(&self, address: &str) -> PathBuf {

@@ -94,10 +94,11 @@ fn written(pid_file: &Path) -> Option<u32> {
 /// Returns the process in the file, if it is still a `crm_mon`.
 fn running(pid_file: &Path) -> Option<u32> {
     let pid = written(pid_file)?;
-    let command = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
-    String::from_utf8_lossy(&command)
-        .contains("crm_mon")
-        .then_some(pid)
+    let words = host::proc::Entry::of(pid.cast_signed()).arguments();
+    let is_ours = words
+        .iter()
+        .any(|it| it.to_string_lossy().contains("crm_mon"));
+    is_ours.then_some(pid)
 }
 
 /// Writes the state and reports events until a signal ends it.

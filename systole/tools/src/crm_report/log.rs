@@ -1,7 +1,7 @@
 //! Finds and reads this node's log.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io::{Read as _, Seek as _, SeekFrom},
     path::{Path, PathBuf},
     process::Command,
@@ -25,8 +25,8 @@ impl Log {
     /// Finds the log: the standard error of the running supervisor, or where it would go if none runs.
     pub(super) fn of(config: &Config) -> Self {
         let pid = lock::holder(&config.paths.lock_file(SUPERVISOR));
-        let open = |pid: u32| fs::read_link(format!("/proc/{pid}/fd/2"));
-        let target = pid.ok().flatten().and_then(|pid| open(pid).ok());
+        let open = |pid: u32| host::proc::Entry::of(pid.cast_signed()).open_file(2);
+        let target = pid.ok().flatten().and_then(open);
         let usual = || Some(config.paths.log_dir.join("systole.log"));
         match target.or_else(usual) {
             Some(file) if file.is_file() => Self::File(file),
