@@ -9,6 +9,7 @@ mod recovery;
 mod replicas;
 mod series;
 
+use super::redis_upgrade::{UPGRADE, of_last_release};
 use super::{ADDRESS, Site, WAIT};
 use faults::{Fault, Kind};
 use std::{collections::BTreeSet, fs, io, path::Path, thread, time::Duration};
@@ -363,4 +364,38 @@ fn no_commit_is_lost_with_a_resident_process() {
     database.assert_recovers();
     assert_eq!(database.primary(), first);
     super::resident::assert_nothing_has_failed(&database.site.cluster);
+}
+
+#[test]
+#[ignore = "slow: needs a build of the last release"]
+fn an_upgrade_restarts_no_server_and_loses_no_commit() {
+    let test = "MariaDB in an upgrade";
+    let is_installed = NEEDED.iter().all(|file| Path::new(file).exists());
+    let Some(cluster) = is_installed
+        .then(|| of_last_release(test, &["--guests", "1"]))
+        .flatten()
+    else {
+        return println!("skipped: {test}: needs MariaDB and the last release");
+    };
+    cluster.lab.share("my.cnf", SETTINGS);
+    for node in NODES {
+        cluster.on(
+            node,
+            &format!("install -d -o mysql -g mysql /run/node/server-log /run/node/{DISK}"),
+        );
+    }
+    let database = Database::add(test, cluster, 3, "");
+    let (cluster, first) = (&database.site.cluster, database.primary());
+    as_root(cluster, first, SCHEMA).succeeds();
+    database.wait_until_whole();
+    let servers = || NODES.map(|node| cluster.on(node, "pgrep --exact mariadbd"));
+    let before = servers();
+    database.under_load(|| {
+        for node in NODES {
+            cluster.on(node, UPGRADE);
+            super::resident::assert_is_replaced(cluster, node, "resident", "KILL");
+        }
+    });
+    database.assert_recovers();
+    assert_eq!((servers(), database.primary()), (before, first));
 }
