@@ -207,7 +207,7 @@ pub struct Offer {
     pub devices: Vec<String>,
 }
 
-/// How certain it is that the target is down (safety.md, rule 24). The names are those of `crmd_core::entry::Grade`.
+/// How certain it is that the target is down (safety.md, rule 24). The names are those of `protocol::fencing::Grade`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Grade {

@@ -12,7 +12,7 @@ pub struct Document {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CallRequest {
-    /// JSON of crmd_core::request::Request
+    /// JSON of protocol::request::Request
     #[prost(bytes = "vec", tag = "1")]
     pub request: ::prost::alloc::vec::Vec<u8>,
     #[prost(uint64, tag = "2")]
@@ -23,7 +23,7 @@ pub struct CallRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CallReply {
-    /// JSON of crmd_core::request::Response
+    /// JSON of protocol::request::Response
     #[prost(bytes = "vec", tag = "1")]
     pub response: ::prost::alloc::vec::Vec<u8>,
 }
@@ -37,7 +37,7 @@ pub struct WatchRequest {
 pub struct StateRequest {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StateReply {
-    /// JSON of crmd_core::view::NodeView
+    /// JSON of protocol::view::NodeView
     #[prost(bytes = "vec", tag = "1")]
     pub state: ::prost::alloc::vec::Vec<u8>,
 }
@@ -175,7 +175,7 @@ pub mod local_client {
                 .insert(GrpcMethod::new("systole.local.v1.Local", "Query"));
             self.inner.unary(req, path, codec).await
         }
-        /// Carries out any crmd_core::request::Request and replies once it has taken effect
+        /// Carries out any protocol::request::Request and replies once it has taken effect
         /// (a configuration change: committed; fencing: confirmed or failed).
         pub async fn call(
             &mut self,
@@ -313,7 +313,7 @@ pub mod local_server {
             &self,
             request: tonic::Request<super::QueryRequest>,
         ) -> std::result::Result<tonic::Response<super::Document>, tonic::Status>;
-        /// Carries out any crmd_core::request::Request and replies once it has taken effect
+        /// Carries out any protocol::request::Request and replies once it has taken effect
         /// (a configuration change: committed; fencing: confirmed or failed).
         async fn call(
             &self,
