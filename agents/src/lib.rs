@@ -27,7 +27,6 @@ mod route;
 mod scratch;
 pub mod script;
 mod selinux;
-mod sockets;
 mod systemd;
 mod watcher;
 

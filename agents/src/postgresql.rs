@@ -36,7 +36,7 @@ pub const AGENT: &str = "ocf:systole:postgresql";
 pub const SETTINGS: &str = "settings";
 
 /// The parameter that names the nodes whose standbys no commit waits for, and which are never promoted.
-pub const ASYNCHRONOUS: &str = "asynchronous";
+pub(crate) const ASYNCHRONOUS: &str = "asynchronous";
 
 /// The parameter that has one server restarted in place. Its value is that server's [`Remarks::server`].
 pub const RESTART: &str = "restart";
@@ -94,12 +94,6 @@ impl Remarks {
 #[must_use]
 pub fn can_be_chosen(report: &protocol::copies::Report) -> bool {
     rules::advice::Hints::of(report).data.is_some()
-}
-
-/// Returns whether the agent has run this data directory before.
-#[must_use]
-pub fn was_a_copy(data: &std::path::Path) -> bool {
-    data.join(directory::REMEMBERED).exists()
 }
 
 /// Looks at a server's files, or runs its programs, with only the rights of the user who can change them. A caller who is not root,

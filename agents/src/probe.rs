@@ -1,9 +1,9 @@
 //! Tries a service once, as a client would. Drills measure outages with it, and checks decide whether a server works.
 
+use host::sockets::Protocol;
 use crate::{
     interfaces,
     script::{Invocation, Script},
-    sockets::Protocol,
 };
 use process::{End, Program};
 use reqwest::{Client, Url, redirect::Policy};

@@ -116,14 +116,14 @@ pub fn is_known(document: &Element) -> bool {
 
 /// A user's rights for each element of a document.
 #[derive(Clone, Debug)]
-pub struct Rights {
+pub(crate) struct Rights {
     marks: BTreeMap<Path, Access>,
 }
 
 impl Rights {
     /// Returns the rights in `document` according to the lists in `lists`. Both are usually the same document; to check a change,
     /// `lists` is the document before it.
-    pub fn new(document: &Element, lists: &Element, subject: &Subject<'_>) -> Self {
+    pub(crate) fn new(document: &Element, lists: &Element, subject: &Subject<'_>) -> Self {
         let mut marks = BTreeMap::new();
         for permission in permissions(lists, subject) {
             let access = match permission.attr("kind") {
@@ -141,7 +141,7 @@ impl Rights {
     }
 
     /// Returns the rights for the element at this place.
-    pub fn at(&self, place: &[usize]) -> Access {
+    pub(crate) fn at(&self, place: &[usize]) -> Access {
         (0..=place.len())
             .rev()
             .find_map(|end| self.marks.get(&place[..end]).copied())

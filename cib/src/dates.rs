@@ -38,7 +38,7 @@ fn ahead_s(at_s: i64) -> i64 {
 
 /// Returns the time at which local clocks show this value. Both are in seconds since the epoch, `shown_s` as if it were UTC.
 #[must_use]
-pub fn from_local(shown_s: i64) -> i64 {
+pub(crate) fn from_local(shown_s: i64) -> i64 {
     let about_s = shown_s - ahead_s(shown_s);
     shown_s - ahead_s(about_s)
 }
@@ -69,7 +69,7 @@ pub struct Fields {
 }
 
 /// Returns the days from the epoch to a date of the proleptic Gregorian calendar.
-pub fn days_of(year: i64, month: i64, day: i64) -> i64 {
+pub(crate) fn days_of(year: i64, month: i64, day: i64) -> i64 {
     let years = year - i64::from(EPOCH.year()) + (month - 1).div_euclid(12);
     // The remainders fit their types, and every such month exists.
     let year = EPOCH.year() + years.rem_euclid(CYCLE_YEARS) as i16;
@@ -83,7 +83,7 @@ fn days_in_month(year: i64, month: i64) -> i64 {
 }
 
 /// Returns the calendar fields of a time in the local time zone.
-pub fn local_fields(at_s: i64) -> Fields {
+pub(crate) fn local_fields(at_s: i64) -> Fields {
     fields(at_s + ahead_s(at_s))
 }
 
@@ -140,7 +140,7 @@ impl Duration {
     }
 
     /// Returns the length in seconds, with months of 30 days and years of 365 days.
-    pub fn approximate_s(&self) -> i64 {
+    pub(crate) fn approximate_s(&self) -> i64 {
         ((self.years * 365 + self.months * 30 + self.days) * 86_400).saturating_add(self.seconds)
     }
 

@@ -269,7 +269,7 @@ fn introduced_errors(before: &Element, after: &Element) -> Vec<Problem> {
 ///
 /// # Errors
 /// As for [`apply`].
-pub fn apply_unchecked(document: &Element, operation: &Operation) -> Result<Element, EditError> {
+pub(crate) fn apply_unchecked(document: &Element, operation: &Operation) -> Result<Element, EditError> {
     let mut result = match operation.action {
         Action::Erase => return Ok(erase(document)),
         Action::Bump => return Ok(bump(document)),
@@ -359,7 +359,7 @@ const SECTIONS: [&str; 10] = [
 ///
 /// # Errors
 /// There is no such section.
-pub fn section_path(section: Option<&str>) -> Result<Vec<&str>, EditError> {
+pub(crate) fn section_path(section: Option<&str>) -> Result<Vec<&str>, EditError> {
     match section {
         None | Some("" | "all" | "cib") => Ok(vec![]),
         Some("configuration") => Ok(vec!["configuration"]),

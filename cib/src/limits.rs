@@ -10,9 +10,9 @@ use crate::{
 /// The most `<node>` elements.
 pub const MAX_NODES: usize = 10_000;
 /// The most `<primitive>` elements.
-pub const MAX_RESOURCES: usize = 100_000;
+pub(crate) const MAX_RESOURCES: usize = 100_000;
 /// The longest value of an attribute, in bytes.
-pub const MAX_VALUE_BYTES: usize = 16 << 20;
+pub(crate) const MAX_VALUE_BYTES: usize = 16 << 20;
 
 /// Returns an error for each limit that a document, or a part of one, exceeds. The status is not looked at.
 #[must_use]

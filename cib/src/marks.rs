@@ -10,7 +10,7 @@ pub const APPLIED: &str = " systole-applied ";
 pub const SHOWN: &str = " systole-shown ";
 
 /// Whether this is the comment [`APPLIED`] or [`SHOWN`].
-pub fn has_checksums(node: &Node) -> bool {
+pub(crate) fn has_checksums(node: &Node) -> bool {
     is_applied(node) || matches!(node, Node::Comment(text) if text.starts_with(SHOWN))
 }
 

@@ -21,7 +21,7 @@ use std::{
 };
 
 /// Default number of older versions to keep.
-pub const DEFAULT_KEEP: u32 = 100;
+pub(crate) const DEFAULT_KEEP: u32 = 100;
 
 /// A directory that contains a document.
 #[derive(Clone, Debug)]

@@ -9,11 +9,11 @@ const ESCAPE: char = '\u{1b}';
 
 /// Longest result of [`one_line`], in characters. A reason is sent to every member, and to alert agents in their
 /// environment.
-pub const LINE_CHARACTERS: usize = 2_000;
+pub(crate) const LINE_CHARACTERS: usize = 2_000;
 
 /// Whether XML can hold a character (XML 1.0, 2.2). The others cannot even be written as references.
 #[must_use]
-pub fn fits_xml(c: char) -> bool {
+pub(crate) fn fits_xml(c: char) -> bool {
     matches!(c, '\t' | '\n' | '\r') || (c >= ' ' && !matches!(c, '\u{fffe}' | '\u{ffff}'))
 }
 

@@ -268,7 +268,7 @@ impl Element {
     }
 
     /// Removes all attributes.
-    pub fn clear_attrs(&mut self) {
+    pub(crate) fn clear_attrs(&mut self) {
         if !self.0.attrs.is_empty() {
             self.inner().attrs.clear();
         }
@@ -335,7 +335,7 @@ impl Element {
     }
 
     /// Removes and returns the node at this position among all nodes.
-    pub fn remove_node(&mut self, position: usize) -> Option<Node> {
+    pub(crate) fn remove_node(&mut self, position: usize) -> Option<Node> {
         (position < self.0.nodes.len()).then(|| self.inner().nodes.remove(position))
     }
 

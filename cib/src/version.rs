@@ -48,7 +48,7 @@ impl fmt::Display for Version {
 }
 
 /// Names of the counter attributes.
-pub const COUNTERS: [&str; 3] = ["admin_epoch", "epoch", "num_updates"];
+pub(crate) const COUNTERS: [&str; 3] = ["admin_epoch", "epoch", "num_updates"];
 
 /// Which part of a document a change affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use std::{cell::Cell, cmp::Ordering};
 use xpath_eval::{EvaluationContext, ExpandedName, NodeKind, Value};
 
 /// Maximum length of an expression, in bytes.
-pub const MAX_LENGTH: usize = 4096;
+pub(crate) const MAX_LENGTH: usize = 4096;
 /// Maximum nesting of brackets.
 const MAX_NESTING: usize = 32;
 /// Maximum number of searches through the whole document (`//`) in one expression.

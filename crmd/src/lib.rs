@@ -71,7 +71,6 @@ use daemon::{Daemon, StartError};
 pub use events::Ending;
 use events::{Event, Events};
 pub use local_server::Client;
-pub use protocol::software::{DC_VERSION, OF_COORDINATOR, STACK};
 use std::{ffi::OsString, path::PathBuf, process::ExitCode, time::Duration};
 use tokio::{
     signal::unix::{SignalKind, signal},

@@ -65,7 +65,7 @@ impl OcfCode {
     }
 
     /// The code that a cluster treats this one as: a degraded resource counts as working.
-    pub fn counts_as(self) -> Self {
+    pub(crate) fn counts_as(self) -> Self {
         match self {
             Self::Degraded => Self::Success,
             Self::DegradedPromoted => Self::RunningPromoted,

@@ -10,13 +10,6 @@ use std::fmt;
 /// How the names of the attributes begin. The id of the primitive follows.
 const PREFIX: &str = "#copy-";
 
-/// What follows the id of the primitive in the name of the node attribute with the score of an address for readers.
-pub const READABLE: &str = "-readable";
-/// That score for a standby that is up to date.
-pub const READERS_ON_STANDBY: &str = "1000";
-/// That score for the primary, which serves the readers if there is no such standby.
-pub const READERS_ON_PRIMARY: &str = "1";
-
 /// A smaller lag comes and goes with every write, and each change of an attribute makes the scheduler run.
 const LEAST_LAG_BYTES: u64 = 1 << 20;
 

@@ -150,7 +150,7 @@ impl Devices {
     }
 
     /// Whether a level acts on a node's access, and leaves the machine alone.
-    pub fn guard_only_access(&self, level: &str) -> bool {
+    pub(crate) fn guard_only_access(&self, level: &str) -> bool {
         let has = |kind| self.among(level, kind).next().is_some();
         has(Kind::Access) && !has(Kind::Power) && !has(Kind::Message)
     }

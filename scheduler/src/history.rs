@@ -112,7 +112,7 @@ pub fn record(resource: Option<&Element>, action: &Action, outcome: &Outcome) ->
 
 /// Returns the `<lrm_resource>` of an action's resource, without entries.
 #[must_use]
-pub fn new_resource(action: &Action) -> Element {
+pub(crate) fn new_resource(action: &Action) -> Element {
     let mut out = Element::new("lrm_resource");
     if let Some(rsc) = &action.resource {
         out.set_attr("id", &rsc.id);
@@ -259,12 +259,12 @@ fn operation(action: &Action) -> &str {
 
 /// Returns the name of the attribute that counts the failures of an operation.
 #[must_use]
-pub fn fail_count_attribute(rsc: &str, operation: &str, interval_ms: u32) -> String {
+pub(crate) fn fail_count_attribute(rsc: &str, operation: &str, interval_ms: u32) -> String {
     format!("fail-count-{rsc}#{operation}_{interval_ms}")
 }
 
 /// Returns the name of the attribute with the time of the last failure, in seconds since the epoch.
 #[must_use]
-pub fn last_failure_attribute(rsc: &str, operation: &str, interval_ms: u32) -> String {
+pub(crate) fn last_failure_attribute(rsc: &str, operation: &str, interval_ms: u32) -> String {
     format!("last-failure-{rsc}#{operation}_{interval_ms}")
 }

@@ -22,9 +22,7 @@ mod unfinished;
 use clap::Parser;
 pub use daemon::{Daemon, StartError};
 use std::{ffi::OsString, path::PathBuf, process::ExitCode, time::Duration};
-pub use stonithd_plugins::{
-    Declaration, Parameter, ParameterError, declaration, declarations, heartbeat, understand,
-};
+pub use stonithd_plugins::{Declaration, declaration, declarations, heartbeat, understand};
 use tokio::signal::unix::{SignalKind, signal};
 use transport::config::{self, Config};
 

@@ -18,7 +18,7 @@ pub mod sshd;
 mod wait;
 pub mod writer;
 
-pub use memory::folder_in_memory;
+pub(crate) use memory::folder_in_memory;
 pub use wait::Wait;
 
 use lab::Lab;

@@ -12,7 +12,7 @@ const MEMORY: &str = "/dev/shm";
 const ROOM_BYTES: u64 = 2 << 30;
 
 /// Creates a temporary directory for a lab. It is in the usual place if `TMPDIR` is set, or if the memory cannot hold a lab.
-pub fn folder_in_memory() -> io::Result<TempDir> {
+pub(crate) fn folder_in_memory() -> io::Result<TempDir> {
     let fits = statvfs(MEMORY).is_ok_and(|memory| {
         memory.f_bavail * memory.f_frsize >= ROOM_BYTES
             && !memory.f_flag.contains(StatVfsMountFlags::NOEXEC)

@@ -24,7 +24,7 @@ pub fn first_process(lab: &Path, machine: &str) -> io::Result<String> {
 }
 
 /// Moves the calling thread, and the processes that it starts from now on, into the network of a machine.
-pub fn enter_network(lab: &Path, machine: &str) -> io::Result<()> {
+pub(crate) fn enter_network(lab: &Path, machine: &str) -> io::Result<()> {
     let network = File::open(format!("/proc/{}/ns/net", first_process(lab, machine)?))?;
     Ok(setns(network, CloneFlags::CLONE_NEWNET)?)
 }

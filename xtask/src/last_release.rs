@@ -34,7 +34,7 @@ pub fn tree(release: &str) -> PathBuf {
 }
 
 /// Writes the files of a release and returns their folder. They get the commit's time, so a second build finds nothing to do.
-pub fn unpack(release: &str) -> io::Result<PathBuf> {
+pub(crate) fn unpack(release: &str) -> io::Result<PathBuf> {
     let (tree, archive) = (tree(release), tree(release).with_extension("tar"));
     fs::create_dir_all(&tree)?;
     run::output(git(&["archive", release, "--output"]).arg(&archive))?;

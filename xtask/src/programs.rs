@@ -10,7 +10,7 @@ pub const BUILD: Duration = Duration::from_secs(45 * 60);
 pub const OPTIMISED: &str = "optimised";
 
 /// Selecting this package too gives a build the features that all tests have, so that they share their libraries.
-pub const SHARED_FEATURES: &str = "test-features";
+pub(crate) const SHARED_FEATURES: &str = "test-features";
 
 /// Builds the executable with a cargo profile.
 pub fn build(profile: &str) -> bool {

@@ -43,7 +43,7 @@ impl Tally {
     }
 
     /// Adds the counters of other checks.
-    pub fn absorb(&mut self, mut other: Self) {
+    pub(crate) fn absorb(&mut self, mut other: Self) {
         other.end_group();
         self.took.extend(other.took);
         self.passed += other.passed;

@@ -4,10 +4,10 @@
 //!
 //! A symptom never fails the monitor by itself. It only causes a test connection, so a false alarm costs one line in the server's log.
 
+use host::sockets::{self, Protocol, Socket};
 use crate::{
     hang,
     scratch::{self, now_ms},
-    sockets::{self, Protocol, Socket},
 };
 use ocf_runner::KnownProgram;
 use process::remains::Process;
@@ -40,10 +40,11 @@ impl Port {
     pub(super) fn note_pass(&self) {
         let all = self.sockets();
         let listeners = listeners(&all);
-        let mut owners = sockets::owners(&listeners);
         // Ignore proxies such as docker-proxy, because their state says nothing about the server behind them. If no process remains in the
         // list, no monitor skips its test connection.
-        owners.retain(|it| !KnownProgram::named(&sockets::name_of(*it)).stands_in_for_server());
+        let is_proxy = |name: String| KnownProgram::named(&name).stands_in_for_server();
+        let servers = sockets::owners(&listeners).filter(|it| !it.name().is_some_and(is_proxy));
+        let owners = servers.filter_map(|it| Process::with_id(it.pid())).collect();
         let passed = Passed {
             at_ms: now_ms(),
             owners,

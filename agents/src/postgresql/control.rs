@@ -67,7 +67,7 @@ impl Control {
 
     /// Returns whether a primary or a standby has ended cleanly.
     #[must_use]
-    pub fn is_shut_down(&self) -> bool {
+    pub(crate) fn is_shut_down(&self) -> bool {
         self.text("Database cluster state").starts_with("shut down")
     }
 

@@ -328,7 +328,7 @@ impl Entry {
     /// Returns whether it is in another process namespace than the caller, or has another root directory. A property that the caller
     /// may not read is taken to be the same.
     #[must_use]
-    pub fn is_in_container(&self) -> bool {
+    pub(crate) fn is_in_container(&self) -> bool {
         let depth = |it: &Self| it.status()?.namespace_depth;
         let root = |it: &Self| {
             let directory = fs::metadata(it.folder.join("root")).ok()?;

@@ -394,7 +394,7 @@ impl Members {
 
     /// Returns whether any join token is valid.
     #[must_use]
-    pub fn expects_newcomers(&self) -> bool {
+    pub(crate) fn expects_newcomers(&self) -> bool {
         self.now
             .borrow()
             .iter()

@@ -145,12 +145,6 @@ impl Relations {
         self.families.get(family.0).map_or(&[], |it| &it.actions)
     }
 
-    /// The node of an action that monitors or probes an instance of a clone. Such an action does not wait for the clone's other instances.
-    #[must_use]
-    pub fn node_of_lookout(&self, id: u32) -> Option<&str> {
-        self.monitor(id).map(|it| &*it.node)
-    }
-
     pub(super) fn monitor(&self, id: u32) -> Option<&Monitor> {
         self.monitors.get(&id)
     }
@@ -203,20 +197,6 @@ impl Relations {
     /// The names of all resources, each with its family.
     pub fn resources(&self) -> impl Iterator<Item = (&str, Family)> {
         self.resources.iter().map(|(name, it)| (&**name, it.family))
-    }
-
-    /// The families whose actions may have to wait for an unfinished operation of a resource on a node. [`crate::Waits`] says
-    /// which of them do.
-    pub fn waiting_for(&self, resource: &str, node: &str) -> impl Iterator<Item = Family> {
-        let name = base_name(resource);
-        let tied = self
-            .ties_of(name)
-            .filter_map(|it| self.family_of(&it.other));
-        let others = self.watchers.iter().copied();
-        let others = others.chain(self.capacity.gate_for(name, node));
-        self.always_waiting_for(name, node)
-            .chain(tied)
-            .chain(others)
     }
 
     /// The actions of the graph that go before others when slots are scarce. What a recovery waits for is as urgent as that itself.

@@ -236,7 +236,7 @@ impl Device {
     }
 
     /// Whether all it can do is ask the node itself to shut down: ssh without a hypervisor.
-    pub fn asks_the_node(&self) -> bool {
+    pub(crate) fn asks_the_node(&self) -> bool {
         SSH_TYPES.contains(&self.kind.as_str()) && hypervisor(&self.parameters).is_none()
     }
 

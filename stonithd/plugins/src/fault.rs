@@ -69,7 +69,7 @@ impl Fault {
     }
 
     /// See [`Retry::OtherLogin`].
-    pub fn of_login(text: impl Display) -> Self {
+    pub(crate) fn of_login(text: impl Display) -> Self {
         Self::new(Retry::OtherLogin, text)
     }
 

@@ -453,7 +453,7 @@ fn plan_differences(
 }
 
 /// Returns planned actions, as in a transition summary, that the plan for `before` does not have.
-pub fn new_actions(before: &Element, after: &Element, now_s: i64) -> Vec<String> {
+pub(crate) fn new_actions(before: &Element, after: &Element, now_s: i64) -> Vec<String> {
     let changes = new_changes(before, after, now_s);
     changes.iter().map(ToString::to_string).collect()
 }

@@ -25,7 +25,7 @@ struct Running {
 }
 
 /// Evaluates both logs in chronological order.
-pub fn judge(audit: &[Event], lab: &[Event]) -> Verdict {
+pub(crate) fn judge(audit: &[Event], lab: &[Event]) -> Verdict {
     let mut all: Vec<&Event> = audit.iter().chain(lab).collect();
     all.sort_by(|a, b| a.at.boottime_ms.total_cmp(&b.at.boottime_ms));
     let mut running: BTreeMap<String, Vec<Running>> = BTreeMap::new();

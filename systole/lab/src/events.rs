@@ -56,13 +56,13 @@ impl Event {
     }
 
     /// Sets the details.
-    pub fn detail(mut self, detail: impl Into<String>) -> Self {
+    pub(crate) fn detail(mut self, detail: impl Into<String>) -> Self {
         self.detail = detail.into();
         self
     }
 
     /// Appends the event to a log in a single write, so that lines of several writers never mix.
-    pub fn append(&self, log: &Path) -> io::Result<()> {
+    pub(crate) fn append(&self, log: &Path) -> io::Result<()> {
         let mut line = serde_json::to_vec(self)?;
         line.push(b'\n');
         OpenOptions::new()

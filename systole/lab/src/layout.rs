@@ -59,7 +59,7 @@ impl Layout {
     }
 
     /// Returns the default directory: in `XDG_RUNTIME_DIR`, or in `/tmp` with the user's id.
-    pub fn default_dir() -> PathBuf {
+    pub(crate) fn default_dir() -> PathBuf {
         let uid = rustix::process::geteuid().as_raw();
         match std::env::var_os("XDG_RUNTIME_DIR") {
             Some(dir) if !dir.is_empty() => PathBuf::from(dir).join("systole-lab"),
@@ -73,7 +73,7 @@ impl Layout {
     }
 
     /// Socket for the `lab` commands.
-    pub fn control(&self) -> PathBuf {
+    pub(crate) fn control(&self) -> PathBuf {
         self.0.join("lab.sock")
     }
 
@@ -122,7 +122,7 @@ impl Layout {
     }
 
     /// Log of audited agents.
-    pub fn audit_events(&self) -> PathBuf {
+    pub(crate) fn audit_events(&self) -> PathBuf {
         self.audit().join("events")
     }
 
@@ -152,12 +152,12 @@ impl Layout {
     }
 
     /// The local socket of a node's crmd.
-    pub fn crmd_socket(&self, node: &str) -> PathBuf {
+    pub(crate) fn crmd_socket(&self, node: &str) -> PathBuf {
         self.run(node).join("systole/crmd.sock")
     }
 
     /// The log of a node's daemons.
-    pub fn node_log(&self, node: &str) -> PathBuf {
+    pub(crate) fn node_log(&self, node: &str) -> PathBuf {
         self.node(node).join("log/systole.log")
     }
 
@@ -266,7 +266,7 @@ impl Layout {
     }
 
     /// Reads what the lab in this directory consists of.
-    pub fn read_spec(&self) -> Result<Spec, LabError> {
+    pub(crate) fn read_spec(&self) -> Result<Spec, LabError> {
         self.check_owner()?;
         let text = fs::read(self.spec()).map_err(|source| LabError::Io {
             what: format!("there is no lab in {}", self.0.display()),
@@ -360,7 +360,7 @@ impl Spec {
     ///
     /// # Errors
     /// Fails if there are too many.
-    pub fn with_guests(mut self, count: usize) -> Result<Self, LabError> {
+    pub(crate) fn with_guests(mut self, count: usize) -> Result<Self, LabError> {
         if count > GUESTS {
             return said(format!("a lab has at most {GUESTS} guests, not {count}"));
         }
@@ -372,7 +372,7 @@ impl Spec {
     ///
     /// # Errors
     /// As [`Self::with_guests`].
-    pub fn with_witness(self, wanted: bool) -> Result<Self, LabError> {
+    pub(crate) fn with_witness(self, wanted: bool) -> Result<Self, LabError> {
         let guests = self.guests.len().max(usize::from(wanted));
         Ok(Self {
             witness: wanted,

@@ -50,4 +50,3 @@ pub use error::LabError;
 pub use exec::CommandOutput;
 pub use layout::{Layout, Power, Spec};
 pub use remote::Lab;
-pub use up::TiedLab;

@@ -31,12 +31,12 @@ impl Lab {
     }
 
     /// Returns the paths of the lab.
-    pub fn layout(&self) -> &Layout {
+    pub(crate) fn layout(&self) -> &Layout {
         &self.layout
     }
 
     /// Returns what the lab consists of.
-    pub fn spec(&self) -> &Spec {
+    pub(crate) fn spec(&self) -> &Spec {
         &self.spec
     }
 
@@ -59,7 +59,7 @@ impl Lab {
     }
 
     /// Kills every process of a node after disabling its links, as in a power failure.
-    pub fn silence(&self, node: &str) -> Result<(), LabError> {
+    pub(crate) fn silence(&self, node: &str) -> Result<(), LabError> {
         self.ask(&Ask::Silence { node: node.into() }).map(drop)
     }
 
@@ -74,7 +74,7 @@ impl Lab {
     }
 
     /// Sets whether a node stays off after fencing.
-    pub fn keep_off(&self, node: &str, keep: bool) -> Result<(), LabError> {
+    pub(crate) fn keep_off(&self, node: &str, keep: bool) -> Result<(), LabError> {
         self.ask(&Ask::KeepOff {
             node: node.into(),
             keep,
@@ -83,7 +83,7 @@ impl Lab {
     }
 
     /// Sets whether a node that its fence device switches on waits in its firmware. If not, a waiting node boots.
-    pub fn hold_boot(&self, node: &str, hold: bool) -> Result<(), LabError> {
+    pub(crate) fn hold_boot(&self, node: &str, hold: bool) -> Result<(), LabError> {
         let node = node.into();
         self.ask(&Ask::HoldBoot { node, hold }).map(drop)
     }
@@ -122,7 +122,7 @@ impl Lab {
     }
 
     /// Lets a node's fence device stop answering: its management controller if it has one, else its switch.
-    pub fn break_device(&self, node: &str) -> Result<(), LabError> {
+    pub(crate) fn break_device(&self, node: &str) -> Result<(), LabError> {
         self.ask(&Ask::BreakDevice { node: node.into() }).map(drop)
     }
 
@@ -132,7 +132,7 @@ impl Lab {
     }
 
     /// Restores all links and fence devices.
-    pub fn heal(&self) -> Result<(), LabError> {
+    pub(crate) fn heal(&self) -> Result<(), LabError> {
         self.ask(&Ask::Heal).map(drop)
     }
 
@@ -144,17 +144,6 @@ impl Lab {
         limit: Duration,
     ) -> Result<CommandOutput, LabError> {
         exec::capture(&self.layout, node, words, &[], limit)
-    }
-
-    /// Like [`Self::exec`], with additional environment variables.
-    pub fn exec_with(
-        &self,
-        node: &str,
-        words: &[&str],
-        environment: &[(&str, &str)],
-        limit: Duration,
-    ) -> Result<CommandOutput, LabError> {
-        exec::capture(&self.layout, node, words, environment, limit)
     }
 
     /// Prints the end of the nodes' logs after an error, because the directory with the logs may be about to be removed.
@@ -175,7 +164,7 @@ impl Lab {
     }
 
     /// Returns the events of the audited agents so far.
-    pub fn audit_events(&self) -> Result<Vec<Event>, LabError> {
+    pub(crate) fn audit_events(&self) -> Result<Vec<Event>, LabError> {
         events::read(&self.layout.audit_events())
     }
 

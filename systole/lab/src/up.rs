@@ -52,18 +52,13 @@ const POLL: Duration = Duration::from_millis(5);
 
 /// A lab that ends when this is dropped, or when this process ends for any reason.
 #[derive(Debug)]
-pub struct TiedLab {
+pub(crate) struct TiedLab {
     lab: Lab,
     keeper: Child,
 }
 
 impl TiedLab {
     /// Boots a lab in a directory, which is removed when the lab ends.
-    pub fn up(layout: Layout, spec: &Spec) -> Result<Self, LabError> {
-        Self::up_with(&layout, spec, Isolation::Namespaces)
-    }
-
-    /// Like [`Self::up`], with nodes that are kept apart in this way.
     pub(crate) fn up_with(
         layout: &Layout,
         spec: &Spec,
@@ -74,7 +69,7 @@ impl TiedLab {
     }
 
     /// Returns a handle for the lab.
-    pub fn lab(&self) -> &Lab {
+    pub(crate) fn lab(&self) -> &Lab {
         &self.lab
     }
 }

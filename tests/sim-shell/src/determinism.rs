@@ -19,7 +19,7 @@ thread_local! {
 }
 
 /// The wall-clock time at the start of every simulation: 1 January 2026.
-pub const EPOCH_S: u64 = 1_767_225_600;
+pub(crate) const EPOCH_S: u64 = 1_767_225_600;
 
 /// The monotonic clock at the start of every simulation.
 const MONOTONIC_S: u64 = 100_000;
@@ -30,13 +30,13 @@ pub fn enter(seed: u64) {
 }
 
 /// Sets the simulated time.
-pub fn set_elapsed(elapsed: Duration) {
+pub(crate) fn set_elapsed(elapsed: Duration) {
     ELAPSED_NS.set(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX));
 }
 
 /// Returns the wall-clock time at the start.
 #[must_use]
-pub fn epoch() -> SystemTime {
+pub(crate) fn epoch() -> SystemTime {
     UNIX_EPOCH + Duration::from_secs(EPOCH_S)
 }
 

@@ -88,49 +88,49 @@ impl Disk {
     }
 
     /// Invalidates the handles of a daemon that was killed. What it wrote stays.
-    pub fn process_killed(&self) {
+    pub(crate) fn process_killed(&self) {
         self.platter().generation += 1;
     }
 
     /// Simulates a power failure.
-    pub fn power_lost(&self) {
+    pub(crate) fn power_lost(&self) {
         self.platter().lose_power();
     }
 
     /// Lets the power fail after this many more writes and syncs.
-    pub fn power_goes_after(&self, operations: u32) {
+    pub(crate) fn power_goes_after(&self, operations: u32) {
         self.platter().fuse = Some(operations);
     }
 
     /// Cancels the planned power failure.
-    pub fn power_stays(&self) {
+    pub(crate) fn power_stays(&self) {
         self.platter().fuse = None;
     }
 
     /// Returns whether the power has failed as planned (see [`Self::power_goes_after`]).
     #[must_use]
-    pub fn is_out(&self) -> bool {
+    pub(crate) fn is_out(&self) -> bool {
         self.platter().fuse == Some(0)
     }
 
     /// Sets how long a write can take from now on.
-    pub fn set_slow_ms(&self, slow_ms: u64) {
+    pub(crate) fn set_slow_ms(&self, slow_ms: u64) {
         self.platter().slow_ms = slow_ms.max(1);
     }
 
     /// Sets whether the disk is full.
-    pub fn set_full(&self, full: bool) {
+    pub(crate) fn set_full(&self, full: bool) {
         self.platter().full = full;
     }
 
     /// Returns whether the disk is full.
     #[must_use]
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.platter().full
     }
 
     /// Makes the disk lose synced data, too. A checker must notice this.
-    pub fn lie(&self) {
+    pub(crate) fn lie(&self) {
         self.platter().lies = true;
     }
 
@@ -150,7 +150,7 @@ impl Disk {
 
     /// Returns a handle for the daemon.
     #[must_use]
-    pub fn handle(&self) -> Handle {
+    pub(crate) fn handle(&self) -> Handle {
         Handle {
             generation: self.platter().generation,
             disk: self.clone(),
@@ -298,7 +298,7 @@ fn gone() -> io::Error {
 
 /// A daemon's handle for the disk.
 #[derive(Debug)]
-pub struct Handle {
+pub(crate) struct Handle {
     disk: Disk,
     generation: u64,
 }

@@ -63,7 +63,7 @@ pub struct Outcome {
 
 /// A scheduled action from outside.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Event {
+pub(crate) enum Event {
     /// Switch a machine on, unless its power switches have cut its power.
     PowerOn(MachineId),
     /// Cut the power of a machine.

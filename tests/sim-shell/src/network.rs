@@ -44,13 +44,13 @@ pub fn address(machine: MachineId) -> IpAddr {
 
 /// Returns the address of its fencing daemon.
 #[must_use]
-pub fn stonithd_address(machine: MachineId) -> IpAddr {
+pub(crate) fn stonithd_address(machine: MachineId) -> IpAddr {
     Ipv4Addr::new(10, 0, 1, machine as u8 + 1).into()
 }
 
 /// Returns the address of its supervisor.
 #[must_use]
-pub fn supervisor_address(machine: MachineId) -> IpAddr {
+pub(crate) fn supervisor_address(machine: MachineId) -> IpAddr {
     Ipv4Addr::new(10, 0, 3, machine as u8 + 1).into()
 }
 
@@ -116,7 +116,7 @@ impl Wire {
 
 impl Wires {
     /// Ends every connection between two machines after a cut that was longer than TCP's user timeout.
-    pub fn time_out(&self, a: MachineId, b: MachineId) {
+    pub(crate) fn time_out(&self, a: MachineId, b: MachineId) {
         for wire in self.open() {
             if wire.machines == (a, b) || wire.machines == (b, a) {
                 wire.broken.store(true, Ordering::SeqCst);
@@ -126,7 +126,7 @@ impl Wires {
     }
 
     /// Cuts or restores the direction from one machine to another.
-    pub fn cut_one_way(&self, from: MachineId, to: MachineId, cut: bool) {
+    pub(crate) fn cut_one_way(&self, from: MachineId, to: MachineId, cut: bool) {
         match cut {
             true => self.all().cut.insert((from, to)),
             false => self.all().cut.remove(&(from, to)),
@@ -146,7 +146,7 @@ impl Wires {
 
     /// Returns whether the links are narrow.
     #[must_use]
-    pub fn are_narrow(&self) -> bool {
+    pub(crate) fn are_narrow(&self) -> bool {
         self.all().rate.is_some()
     }
 
@@ -162,13 +162,13 @@ impl Wires {
 
     /// Returns every direction that is cut.
     #[must_use]
-    pub fn one_way_cuts(&self) -> Vec<(MachineId, MachineId)> {
+    pub(crate) fn one_way_cuts(&self) -> Vec<(MachineId, MachineId)> {
         self.all().cut.iter().copied().collect()
     }
 
     /// Returns whether a connection can be established, which needs both directions.
     #[must_use]
-    pub fn both_ways(&self, a: MachineId, b: MachineId) -> bool {
+    pub(crate) fn both_ways(&self, a: MachineId, b: MachineId) -> bool {
         let all = self.all();
         !all.cut.contains(&(a, b)) && !all.cut.contains(&(b, a))
     }
@@ -197,7 +197,7 @@ impl Wires {
 
 /// The network as seen by one machine's programs.
 #[derive(Clone, Debug)]
-pub struct SimulatedNetwork {
+pub(crate) struct SimulatedNetwork {
     own: MachineId,
     wires: Wires,
 }
@@ -205,7 +205,7 @@ pub struct SimulatedNetwork {
 impl SimulatedNetwork {
     /// Creates the network of this machine.
     #[must_use]
-    pub fn new(own: MachineId, wires: Wires) -> Self {
+    pub(crate) fn new(own: MachineId, wires: Wires) -> Self {
         Self { own, wires }
     }
 

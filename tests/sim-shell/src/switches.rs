@@ -15,13 +15,13 @@ use stonithd::machine::{BoxFuture, Call, CallResult, Plugin, Power, Verb};
 use tokio::time::{sleep, timeout};
 
 /// Name of the management controller.
-pub const BMC: &str = "bmc";
+pub(crate) const BMC: &str = "bmc";
 
 /// Names of the outlets. A machine needs one of them.
-pub const OUTLETS: [&str; 2] = ["pdu-a", "pdu-b"];
+pub(crate) const OUTLETS: [&str; 2] = ["pdu-a", "pdu-b"];
 
 /// Their type in the configuration. It is not that of a fence agent, so they count as built in.
-pub const KIND: &str = "sim";
+pub(crate) const KIND: &str = "sim";
 
 /// The ids and agents of the devices that switch no power. No machine runs sbd, so the message is never read.
 pub(crate) const OTHER_KINDS: [(&str, &str); 4] = [
@@ -33,7 +33,7 @@ pub(crate) const OTHER_KINDS: [(&str, &str); 4] = [
 
 /// Returns whether a machine still has power when these devices have switched it off.
 #[must_use]
-pub fn supplied(off: &BTreeSet<String>) -> bool {
+pub(crate) fn supplied(off: &BTreeSet<String>) -> bool {
     !off.contains(BMC) && !OUTLETS.iter().all(|o| off.contains(*o))
 }
 

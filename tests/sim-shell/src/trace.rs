@@ -42,7 +42,7 @@ pub fn begin(show: bool) {
 }
 
 /// Sets the simulated time for lines from outside turmoil's hosts.
-pub fn set_elapsed(elapsed: Duration) {
+pub(crate) fn set_elapsed(elapsed: Duration) {
     ELAPSED.set(elapsed);
 }
 

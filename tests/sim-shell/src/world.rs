@@ -190,18 +190,18 @@ impl World {
 
     /// Returns a random number from this range.
     #[must_use]
-    pub fn draw(&self, range: std::ops::RangeInclusive<u64>) -> u64 {
+    pub(crate) fn draw(&self, range: std::ops::RangeInclusive<u64>) -> u64 {
         self.lock().random.random_range(range)
     }
 
     /// Returns true with a probability of `permille` in a thousand.
     #[must_use]
-    pub fn happens(&self, permille: u32) -> bool {
+    pub(crate) fn happens(&self, permille: u32) -> bool {
         self.lock().random.random_ratio(permille, 1_000)
     }
 
     /// Tells the checkers what really happened.
-    pub fn tell(&self, event: &ActualEvent) {
+    pub(crate) fn tell(&self, event: &ActualEvent) {
         let now_ms = turmoil::sim_elapsed().unwrap_or_default().as_millis() as u64;
         let mut world = self.lock();
         let mut all = std::mem::take(&mut world.checkers);
@@ -220,7 +220,7 @@ impl World {
     }
 
     /// Records a violation. Identical ones are recorded once.
-    pub fn violated(&self, what: String) {
+    pub(crate) fn violated(&self, what: String) {
         tracing::error!("VIOLATION: {what}");
         let mut world = self.lock();
         if !world.violations.contains(&what) {
@@ -248,7 +248,7 @@ impl Inner {
     }
 
     /// Records that a switch was ordered to cut a machine's power.
-    pub fn note_ordered_off(&mut self, machine: MachineId, device: &str) {
+    pub(crate) fn note_ordered_off(&mut self, machine: MachineId, device: &str) {
         if let Some(machine) = self.machines.get_mut(machine) {
             machine.ordered_off.insert(device.to_owned());
         }
@@ -289,7 +289,7 @@ impl Machine {
     }
 
     /// Clears the memory of the machine, and with it everything that was running.
-    pub fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         self.client = None;
         self.active.clear();
         self.at_work.clear();

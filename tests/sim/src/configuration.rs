@@ -64,7 +64,7 @@ pub(crate) const START_S: u64 = 5;
 
 /// How resources start.
 #[derive(Clone, Copy, Debug)]
-pub struct Start {
+pub(crate) struct Start {
     /// Timeout, in seconds.
     pub timeout_s: u64,
     /// What to do if it fails (`on-fail`).

@@ -180,7 +180,7 @@ impl tokio_stream::Stream for PeerListener {
 ///
 /// # Errors
 /// The kernel refuses.
-pub fn listen_tcp(address: SocketAddr) -> io::Result<TcpListener> {
+pub(crate) fn listen_tcp(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,

@@ -32,7 +32,7 @@ pub(crate) fn of_copies(document: &Element) -> Vec<Problem> {
 
 /// Returns the constraint of a move. If it could get an instance with old data promoted, it is made to apply only while the agent
 /// gives that instance a promotion score.
-pub fn safe_move(document: &Element, mut constraint: Element) -> Element {
+pub(crate) fn safe_move(document: &Element, mut constraint: Element) -> Element {
     let Some(id) = scored_primitive(document, &constraint) else {
         return constraint;
     };

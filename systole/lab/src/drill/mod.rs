@@ -46,7 +46,7 @@ const POLL: Duration = Duration::from_millis(2);
 
 /// The faults that can be injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Drill {
+pub(crate) enum Drill {
     /// Everything on the node that runs a resource is killed; the kernel survives.
     NodeCrash,
     /// The node goes silent, as in a power failure: its connections are not closed. Its switch still reports "on".

@@ -119,7 +119,7 @@ pub fn of_places() -> Vec<Box<dyn Checker>> {
 
 /// Returns the checkers that must detect that this rule of the core is disabled, or `None` if any may.
 #[must_use]
-pub fn watching(breakage: Breakage) -> Option<Vec<&'static str>> {
+pub(crate) fn watching(breakage: Breakage) -> Option<Vec<&'static str>> {
     match breakage {
         Breakage::StartBeforeFencing => Some(vec!["start-before-down"]),
         Breakage::FedWithoutALease | Breakage::WatchdogIsNotAwaited => {

@@ -1,8 +1,8 @@
 //! Raft's data on disk: term, vote, entries, and the snapshot that replaces the oldest of them.
 
 use crmd_core::{entry::Entry, state::Replicated};
-use protocol::ids::{Index, RaftId, Term};
 use std::{collections::BTreeSet, ops::RangeInclusive, sync::Arc};
+use protocol::{level::Level, ids::{Index, RaftId, Term}};
 
 /// The voters and learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -96,6 +96,20 @@ impl Store {
         }
         store.committed = store.last().1;
         store
+    }
+
+    /// Changes the log and the snapshot as if the feature level had never risen above `highest`.
+    pub(crate) fn age(&mut self, highest: Level) {
+        for record in &mut self.log {
+            if let Payload::Fact(entry) = &mut record.payload
+                && let Entry::FeatureLevel { level } = Arc::make_mut(entry)
+            {
+                *level = highest.min(*level);
+            }
+        }
+        let field = |level: Level| format!("\"level\":{level}");
+        let data = &mut Arc::make_mut(&mut self.snapshot).data;
+        *data = String::from_utf8_lossy(data).replace(&field(Level::SUPPORTED), &field(highest)).into_bytes();
     }
 
     /// Returns term and index of the last entry.

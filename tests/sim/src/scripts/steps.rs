@@ -12,6 +12,7 @@
 //! | `kill n1` | all its processes are killed, and the machine stays up |
 //! | `boot n1 n2` | these boot, or start the cluster again |
 //! | `snapshot n1`, `rollback n1` | the cluster's files on this machine are copied; it loses its power, and that copy is put back |
+//! | `age 3` | all machines are off, and their disks are changed as if the feature level had never risen above this |
 //! | `join n4`, `reinstall n1` | it loses its power, gets an empty disk, and joins under a new id. It stays off until `boot`. |
 //! | `reimage n1` | it boots with an empty disk and `corosync.conf`, and asks for its former place. If that fails for 30 s, it is switched off. |
 //! | `remove n1`, `renew n1` | this member is removed without being told; it gets a new key |
@@ -37,6 +38,7 @@
 //!
 //! A step that ends with `+1500` is followed by the next one after so many milliseconds, and not when the cluster has settled.
 
+use protocol::level::Level;
 use crate::{
     character::{Device, node_name},
     chores::Chore,
@@ -87,6 +89,7 @@ pub(super) enum Step {
     Chore(Chore, usize),
     Cut(Vec<usize>),
     Heal,
+    Age(Level),
     Standby(usize, bool),
     Maintain(bool),
     Change(Option<usize>),
@@ -123,6 +126,7 @@ impl Step {
             Self::Chore(chore, _) => chore.verb(),
             Self::Cut(_) => "cut",
             Self::Heal => "heal",
+            Self::Age(_) => "age",
             Self::Standby(_, true) => "standby",
             Self::Standby(_, false) => "online",
             Self::Maintain(true) => "maintain",
@@ -157,6 +161,7 @@ impl Step {
             ["kill", name] => Self::Kill(node(name)?),
             ["boot", names @ ..] => Self::Boot(nodes(names)?),
             ["cut", names @ ..] => Self::Cut(nodes(names)?),
+            ["age", level] => Self::Age(level.parse::<u32>().ok()?.try_into().ok()?),
             ["heal"] => Self::Heal,
             ["standby", name] => Self::Standby(node(name)?, true),
             ["online", name] => Self::Standby(node(name)?, false),
@@ -228,6 +233,7 @@ impl fmt::Display for Step {
                 .into_iter()
                 .chain(value)
                 .try_for_each(|word| write!(f, " {word}")),
+            Self::Age(level) => write!(f, " {level}"),
             Self::AwaitOrder => f.write_str(" order"),
             _ => Ok(()),
         }

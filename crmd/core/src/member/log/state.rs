@@ -743,7 +743,7 @@ impl Replicated {
 
     /// The fencing records to show, newest first. Acknowledged ones stay in [`Self::fencing`], which is also used to
     /// recognise duplicate results.
-    pub fn fencing_to_tell(&self) -> impl Iterator<Item = &FenceRecord> {
+    pub(crate) fn fencing_to_tell(&self) -> impl Iterator<Item = &FenceRecord> {
         let all = self.fencing.iter().rev();
         all.filter(|record| !self.acknowledged.contains(&record.intent))
     }
@@ -770,7 +770,7 @@ impl Replicated {
     }
 
     /// Whether the request with this id has already been carried out.
-    pub fn is_done(&self, request: &RequestId) -> bool {
+    pub(crate) fn is_done(&self, request: &RequestId) -> bool {
         self.recent.get(request).is_some()
     }
 
@@ -781,7 +781,7 @@ impl Replicated {
     }
 
     /// A committed operation that would end this node and is not known to have ended itself.
-    pub fn intent_against(&self, node: &str) -> Option<(&String, &Intent)> {
+    pub(crate) fn intent_against(&self, node: &str) -> Option<(&String, &Intent)> {
         self.intents
             .iter()
             .find(|(_, i)| *i.target == *node && Action::of(&i.action).fences())
@@ -822,7 +822,7 @@ impl Replicated {
     }
 
     /// The member with this name, ignoring case: `Alpha` is `alpha`.
-    pub fn member_called(&self, name: &str) -> Option<&NodeName> {
+    pub(crate) fn member_called(&self, name: &str) -> Option<&NodeName> {
         let mut names = self.members.keys();
         names.find(|member| member.eq_ignore_ascii_case(name))
     }
