@@ -1,9 +1,10 @@
 //! Turns the bytes of a user's file into text, however an editor has saved it.
 //!
-//! A byte order mark decides first, then the encoding that XML declares (XML 1.0, appendix F). Everything else is UTF-8, and
-//! bytes that cannot be UTF-8 are Latin-1 (Windows-1252). Line ends become line feeds. No character is ever left out.
+//! A byte order mark decides first, then the encoding that XML declares (XML 1.0, appendix F). Any other file is UTF-8, or else
+//! Latin-1 (Windows-1252). Line ends become line feeds. No character is ever left out.
 
-use encoding_rs::{DecoderResult, Encoding, REPLACEMENT, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use quick_xml::{Reader, events::Event};
 use std::io;
 
 /// Why bytes are not text.
@@ -44,18 +45,20 @@ pub fn text(bytes: &[u8]) -> Result<String, DecodeError> {
 ///
 /// # Errors
 /// As for [`text`].
-pub fn into_text(bytes: Vec<u8>) -> Result<String, DecodeError> {
-    let text = match (named(&bytes)?, String::from_utf8(bytes)) {
+pub fn into_text(mut bytes: Vec<u8>) -> Result<String, DecodeError> {
+    let named = named(&bytes)?;
+    bytes.drain(..Encoding::for_bom(&bytes).map_or(0, |(_, length)| length));
+    let text = match (named, String::from_utf8(bytes)) {
         (None, Ok(text)) => text,
-        (None, Err(error)) => with_latin_1(error.as_bytes()),
-        (Some(encoding), Ok(text)) if encoding == UTF_8 && !text.starts_with('\u{feff}') => text,
+        (None, Err(other)) => strictly(WINDOWS_1252, other.as_bytes())?,
+        (Some(encoding), Ok(text)) if encoding == UTF_8 => text,
         (Some(encoding), Ok(text)) => strictly(encoding, text.as_bytes())?,
-        (Some(encoding), Err(error)) => strictly(encoding, error.as_bytes())?,
+        (Some(encoding), Err(other)) => strictly(encoding, other.as_bytes())?,
     };
     // The text may be passed on, so its declaration has to stay true.
     let text = match declared(text.as_bytes()) {
         Some(old) if !old.eq_ignore_ascii_case("UTF-8") && !text.is_ascii() => {
-            text.replacen(old, "UTF-8", 1)
+            text.replacen(&old, "UTF-8", 1)
         }
         _ => text,
     };
@@ -66,60 +69,45 @@ pub fn into_text(bytes: Vec<u8>) -> Result<String, DecodeError> {
     })
 }
 
-/// Returns the encoding that the beginning of a file shows or declares.
+/// Returns the encoding that the beginning of a file shows or declares; `None`: UTF-8, or else Latin-1.
 fn named(bytes: &[u8]) -> Result<Option<&'static Encoding>, DecodeError> {
-    match bytes {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            Err(DecodeError::Unsupported("UTF-32".to_owned()))
-        }
-        [0xff, 0xfe, ..] | [1..=0xff, 0, 1..=0xff, 0, ..] => Ok(Some(UTF_16LE)),
-        [0xfe, 0xff, ..] | [0, 1..=0xff, 0, 1..=0xff, ..] => Ok(Some(UTF_16BE)),
-        // The mark outweighs a declaration, but says nothing about lines that another editor has added.
-        [0xef, 0xbb, 0xbf, ..] if str::from_utf8(bytes).is_err() => Ok(None),
-        [0xef, 0xbb, 0xbf, ..] => Ok(Some(UTF_8)),
-        _ => declared(bytes).map(by_label).transpose(),
-    }
-}
-
-fn by_label(label: &str) -> Result<&'static Encoding, DecodeError> {
-    match Encoding::for_label(label.as_bytes()).filter(|known| *known != REPLACEMENT) {
-        // The declaration could be read byte by byte, so the file was converted after it was written.
-        Some(known) if known == UTF_16LE || known == UTF_16BE => Ok(UTF_8),
-        Some(known) => Ok(known),
-        None => Err(DecodeError::Unsupported(label.to_owned())),
-    }
-}
-
-/// Returns the value of `encoding` in an XML declaration.
-fn declared(bytes: &[u8]) -> Option<&str> {
-    let rest = bytes.trim_ascii_start().strip_prefix(b"<?xml")?;
-    let declaration = str::from_utf8(rest.split(|byte| *byte == b'>').next()?).ok()?;
-    let (_, value) = declaration.split_once("encoding")?;
-    value.split(['"', '\'']).nth(1)
-}
-
-fn strictly(encoding: &'static Encoding, bytes: &[u8]) -> Result<String, DecodeError> {
-    let mut decoder = encoding.new_decoder_with_bom_removal();
-    let room = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
-    let mut text = String::with_capacity(room.unwrap_or_default());
-    match decoder.decode_to_string_without_replacement(bytes, &mut text, true) {
-        (DecoderResult::InputEmpty, _) => Ok(text),
-        _ => Err(DecodeError::Malformed {
-            line: text.matches('\n').count() + 1,
-            encoding: encoding.name(),
+    let unsupported = |name: &str| DecodeError::Unsupported(name.to_owned());
+    match (bytes, Encoding::for_bom(bytes)) {
+        ([0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..], _) => Err(unsupported("UTF-32")),
+        (_, Some((marked, _))) => Ok(Some(marked).filter(|it| *it != UTF_8)),
+        ([1..=0xff, 0, 1..=0xff, 0, ..], _) => Ok(Some(UTF_16LE)),
+        ([0, 1..=0xff, 0, 1..=0xff, ..], _) => Ok(Some(UTF_16BE)),
+        _ => declared(bytes).map_or(Ok(None), |label| {
+            let known = Encoding::for_label_no_replacement(label.as_bytes());
+            // This makes UTF-8 of UTF-16: the declaration could be read byte by byte, so the file was converted after it was written.
+            Ok(Some(
+                known.ok_or_else(|| unsupported(&label))?.output_encoding(),
+            ))
         }),
     }
 }
 
-/// Reads UTF-8 and Latin-1 side by side, because a file that several people have edited contains both.
-fn with_latin_1(bytes: &[u8]) -> String {
-    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-    let mut text = String::with_capacity(bytes.len());
-    for chunk in bytes.utf8_chunks() {
-        text.push_str(chunk.valid());
-        text.push_str(&WINDOWS_1252.decode_without_bom_handling(chunk.invalid()).0);
+/// Returns the value of `encoding` in an XML declaration.
+fn declared(bytes: &[u8]) -> Option<String> {
+    match Reader::from_reader(bytes.trim_ascii_start()).read_event() {
+        Ok(Event::Decl(declaration)) => Some(declaration.encoding()?.ok()?.into_owned()),
+        _ => None,
     }
-    text
+}
+
+fn strictly(encoding: &'static Encoding, bytes: &[u8]) -> Result<String, DecodeError> {
+    match encoding.decode_without_bom_handling(bytes) {
+        (text, false) => Ok(text.into_owned()),
+        (text, true) => {
+            let good = text
+                .chars()
+                .take_while(|it| *it != char::REPLACEMENT_CHARACTER);
+            Err(DecodeError::Malformed {
+                line: good.filter(|it| *it == '\n').count() + 1,
+                encoding: encoding.name(),
+            })
+        }
+    }
 }
 
 #[cfg(test)]
@@ -150,8 +138,8 @@ mod tests {
     }
 
     #[test]
-    fn a_latin_1_comment_does_not_spoil_utf_8_beside_it() {
-        assert_eq!(text(b"# \xe4\n\xc3\xa4").unwrap(), "# ä\nä");
+    fn a_file_that_is_not_utf_8_throughout_is_latin_1_throughout() {
+        assert_eq!(text(b"# \xe4\n\xc3\xa4").unwrap(), "# ä\nÃ¤");
     }
 
     fn declaring(encoding: &str, content: &[u8]) -> Result<String, String> {
