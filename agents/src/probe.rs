@@ -1,10 +1,10 @@
 //! Tries a service once, as a client would. Drills measure outages with it, and checks decide whether a server works.
 
-use host::sockets::Protocol;
 use crate::{
     interfaces,
     script::{Invocation, Script},
 };
+use host::sockets::Protocol;
 use process::{End, Program};
 use reqwest::{Client, Url, redirect::Policy};
 use std::{

@@ -79,7 +79,7 @@ impl<'c> Watcher<'c> {
         // A watcher that is only just starting finds that it is not wanted.
         let _ = fs::remove_file(self.file("wanted"));
         let pid = self.pid();
-        let below = Vec::from_iter(pid.into_iter().flat_map(process::below).map(|it| it.0));
+        let below = Vec::from_iter(pid.into_iter().flat_map(host::proc::below).map(|it| it.0));
         pid.into_iter().for_each(|pid| self.kill(pid));
         for ending in ["promised", "pid"] {
             let _ = fs::remove_file(self.file(ending));

@@ -269,7 +269,10 @@ fn introduced_errors(before: &Element, after: &Element) -> Vec<Problem> {
 ///
 /// # Errors
 /// As for [`apply`].
-pub(crate) fn apply_unchecked(document: &Element, operation: &Operation) -> Result<Element, EditError> {
+pub(crate) fn apply_unchecked(
+    document: &Element,
+    operation: &Operation,
+) -> Result<Element, EditError> {
     let mut result = match operation.action {
         Action::Erase => return Ok(erase(document)),
         Action::Bump => return Ok(bump(document)),

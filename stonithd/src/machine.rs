@@ -6,8 +6,8 @@
 
 pub use futures::future::BoxFuture;
 pub use stonithd_core::{Abilities, Call, CallResult, Now, Power, Verb};
-pub use stonithd_plugins::{Plugin, Route};
 pub(crate) use stonithd_plugins::AGENT_DIRS;
+pub use stonithd_plugins::{Plugin, Route};
 
 use rustix::time::{ClockId, clock_gettime};
 use std::{

@@ -4,11 +4,11 @@
 //!
 //! A symptom never fails the monitor by itself. It only causes a test connection, so a false alarm costs one line in the server's log.
 
-use host::sockets::{self, Protocol, Socket};
 use crate::{
     hang,
     scratch::{self, now_ms},
 };
+use host::sockets::{self, Protocol, Socket};
 use ocf_runner::KnownProgram;
 use process::remains::Process;
 use serde::{Deserialize, Serialize};
@@ -44,7 +44,9 @@ impl Port {
         // list, no monitor skips its test connection.
         let is_proxy = |name: String| KnownProgram::named(&name).stands_in_for_server();
         let servers = sockets::owners(&listeners).filter(|it| !it.name().is_some_and(is_proxy));
-        let owners = servers.filter_map(|it| Process::with_id(it.pid())).collect();
+        let owners = servers
+            .filter_map(|it| Process::with_id(it.pid()))
+            .collect();
         let passed = Passed {
             at_ms: now_ms(),
             owners,

@@ -356,12 +356,12 @@ impl Driver {
             (presence.instance, presence.stop) = (space.instance, space.stop);
             (name.clone(), presence)
         });
-        let mut report = Report::default();
-        report.serial = self.serial;
-        report.address.clone_from(&self.address);
-        report.spaces = spaces.collect();
-        report.troubles = self.troubles.clone();
-        report
+        Report {
+            serial: self.serial,
+            address: self.address.clone(),
+            spaces: spaces.collect(),
+            troubles: self.troubles.clone(),
+        }
     }
 
     /// Returns every lockspace by its name, as it was started last, and whether it still runs.

@@ -21,7 +21,6 @@ mod tasks;
 pub mod threads;
 
 pub use capture::Captured;
-pub use host::proc::below;
 pub use inheritance::close_files_on_exec;
 pub use tasks::spawn;
 

@@ -34,8 +34,8 @@ mod verify;
 mod watched;
 
 pub use connect::{ConnectError, Connection, Connector, Probe, Target, probe_tcp};
-pub use listen::{ListenError, PeerInfo, PeerListener, PeerStream, peer};
 pub(crate) use listen::listen_tcp;
+pub use listen::{ListenError, PeerInfo, PeerListener, PeerStream, peer};
 pub use verify::Callers;
 pub use watched::Ending;
 

@@ -180,9 +180,7 @@ impl Eyes {
         let picture = Picture {
             cluster: source.live()?.config().cluster.name.clone(),
             timeline: events(i64::MAX, Some(source)),
-            ..self
-                .watcher
-                .now(source, &document, live.into(), time::now_s())
+            ..self.watcher.now(source, &document, live, time::now_s())
         };
         let is_calm = is_same && picture.resources.iter().all(|r| r.progress.is_none());
         let scene = Scene::new(picture, addresses::by_resource(&document));

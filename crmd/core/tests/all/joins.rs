@@ -67,19 +67,19 @@ impl Founder {
     /// Feeds an input and returns the reply, if any.
     fn give(&mut self, input: Input) -> Option<Response> {
         let mut answer = None;
-        self.node.take(self.now, input.into());
+        self.node.take(self.now, input);
         while let Some(command) = self.node.next_command() {
             match command {
                 Command::Propose { proposal, .. } if self.lacks_lease => {
                     let result = Err(ProposeError::NotLeader(None));
                     self.node
-                        .take(self.now, Input::Proposed { proposal, result }.into());
+                        .take(self.now, Input::Proposed { proposal, result });
                 }
                 Command::Propose { proposal, entry } => {
                     self.commit(entry);
                     let result = Ok(self.index);
                     self.node
-                        .take(self.now, Input::Proposed { proposal, result }.into());
+                        .take(self.now, Input::Proposed { proposal, result });
                 }
                 Command::Reply { response, .. } => answer = Some(response),
                 _ => {}
@@ -91,8 +91,7 @@ impl Founder {
     fn commit(&mut self, entry: Entry) {
         self.index += 1;
         let index = self.index;
-        self.node
-            .take(self.now, Input::Applied { index, entry }.into());
+        self.node.take(self.now, Input::Applied { index, entry });
     }
 
     fn ask(&mut self, request: Request) -> Response {

@@ -1,6 +1,8 @@
 //! Replays logs that pass through every feature level without a snapshot. After each entry, the state must be the one that
 //! release 0.7.0 derives. `crmd/releases/README.md` describes the files, which are never edited.
 
+#![allow(clippy::unwrap_used)] // nothing here but tests
+
 use crmd_core::{Identity, Node};
 use protocol::{
     ids::{Life, Now},

@@ -28,8 +28,10 @@ fn running(index: u64, members: &[usize]) -> Running {
     let mut space = Lockspace::default();
     (space.id, space.epoch.index) = (1, index);
     for at in members {
-        let mut member = Member::default();
-        member.id = u32::try_from(*at).unwrap() + 1;
+        let member = Member {
+            id: u32::try_from(*at).unwrap() + 1,
+            ..Member::default()
+        };
         space.members.insert(NAMES[*at].into(), member);
     }
     [(1, space)].into()

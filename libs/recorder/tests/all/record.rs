@@ -320,8 +320,10 @@ fn deeds_are_found_without_the_changes_around_them() {
     let request =
         |kind| What::Request(Record::new(0, "root", &"alpha".into(), kind, &deed.lines()));
     let (change, done) = (request(RecordKind::Configured), request(RecordKind::Done));
-    let mut details = recorder::Details::default();
-    details.deed = Some(deed);
+    let details = recorder::Details {
+        deed: Some(deed),
+        ..Default::default()
+    };
     let mut lines = Vec::new();
     write_event(&mut lines, ("alpha/1", 1), 1, &change);
     // Old stored data has no details.

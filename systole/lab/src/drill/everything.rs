@@ -91,12 +91,14 @@ impl Everything {
         let now = self.wait_served(cluster, &self.placement)?;
         // Its failures are the drill's own.
         let crashed = (drill == Drill::ResourceCrash).then_some(run.resource.as_str());
-        let mut observed = Observed::default();
-        observed.failures = self.new_failures(&now).cloned().collect();
-        observed
-            .failures
-            .retain(|(name, _)| Some(name.as_str()) != crashed);
-        observed.after = now.placement;
+        let failures = self
+            .new_failures(&now)
+            .filter(|(name, _)| Some(name.as_str()) != crashed);
+        let observed = Observed {
+            failures: failures.cloned().collect(),
+            after: now.placement,
+            ..Observed::default()
+        };
         self.add_breaches(drill, forecast, observed, run);
         Ok(())
     }

@@ -479,7 +479,7 @@ mod tests {
             by: None,
             at_s: 0,
         };
-        let line = |grade| event_line(&Event::from(FenceRecord::from(record(grade))));
+        let line = |grade| event_line(&Event::from(record(grade)));
         assert!(line(Grade::NewLife).starts_with("n2 was not fenced: it rebooted by itself"));
         assert!(line(Grade::Human).starts_with("confirm of n2 successful"));
     }

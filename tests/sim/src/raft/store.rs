@@ -1,8 +1,11 @@
 //! Raft's data on disk: term, vote, entries, and the snapshot that replaces the oldest of them.
 
 use crmd_core::{entry::Entry, state::Replicated};
+use protocol::{
+    ids::{Index, RaftId, Term},
+    level::Level,
+};
 use std::{collections::BTreeSet, ops::RangeInclusive, sync::Arc};
-use protocol::{level::Level, ids::{Index, RaftId, Term}};
 
 /// The voters and learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -109,7 +112,9 @@ impl Store {
         }
         let field = |level: Level| format!("\"level\":{level}");
         let data = &mut Arc::make_mut(&mut self.snapshot).data;
-        *data = String::from_utf8_lossy(data).replace(&field(Level::SUPPORTED), &field(highest)).into_bytes();
+        *data = String::from_utf8_lossy(data)
+            .replace(&field(Level::SUPPORTED), &field(highest))
+            .into_bytes();
     }
 
     /// Returns term and index of the last entry.

@@ -111,9 +111,16 @@ impl<'a> Play<'a> {
             Step::Chore(chore, node) => self.is_chore_done = self.world.do_chore(*chore, *node),
             Step::Cut(nodes) => self.set_cut(nodes.clone()),
             Step::Age(_) if self.world.hosts.iter().any(|host| host.daemon.is_some()) => {
-                self.fail("expectation", "only stopped machines can be aged".to_owned());
+                self.fail(
+                    "expectation",
+                    "only stopped machines can be aged".to_owned(),
+                );
             }
-            Step::Age(level) => self.world.hosts.iter_mut().for_each(|host| host.store.age(*level)),
+            Step::Age(level) => self
+                .world
+                .hosts
+                .iter_mut()
+                .for_each(|host| host.store.age(*level)),
             Step::Heal => self.set_cut(Vec::new()),
             Step::Standby(node, on) => self.set_standby(*node, *on),
             Step::Maintain(on) => self.maintain(*on),

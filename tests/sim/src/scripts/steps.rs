@@ -38,11 +38,11 @@
 //!
 //! A step that ends with `+1500` is followed by the next one after so many milliseconds, and not when the cluster has settled.
 
-use protocol::level::Level;
 use crate::{
     character::{Device, node_name},
     chores::Chore,
 };
+use protocol::level::Level;
 use std::{fmt, str::FromStr};
 
 /// The fence devices that a script can have in place of a power switch.

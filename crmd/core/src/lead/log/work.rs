@@ -343,7 +343,7 @@ impl Lead<'_> {
                     return;
                 };
                 let members = self.local.facts.members_known_to(&member.node);
-                let member = member.clone().into();
+                let member = member.clone();
                 self.reply(&origin, Response::Joined { member, members });
             }
             _ => {}
@@ -920,7 +920,7 @@ impl Lead<'_> {
             raft_id: member.raft_id,
             witness,
         });
-        let proposal = self.propose(Entry::MemberAdded(member.into()));
+        let proposal = self.propose(Entry::MemberAdded(member));
         self.remember(proposal, Purpose::Join(node));
     }
 

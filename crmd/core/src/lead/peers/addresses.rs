@@ -22,7 +22,7 @@ impl Lead<'_> {
             {
                 let text = format!("recording that {} is at {}", member.node, member.place());
                 self.log(Severity::Info, text);
-                self.propose(Entry::MemberMoved(member.into()));
+                self.propose(Entry::MemberMoved(member));
             }
         }
     }
