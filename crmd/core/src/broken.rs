@@ -95,7 +95,7 @@ breakages! {
 }
 
 breakages! {
-    /// A rule that is deliberately left out, and that only a script of several outages notices. [`Breakage`] cannot grow.
+    /// A rule that is deliberately left out, and that only a script of several outages notices.
     Omission:
     /// A new generation holds neither promotions nor tickets.
     NothingIsHeld,
