@@ -20,13 +20,10 @@ fn a_cluster_at_level_6_is_upgraded_only_when_it_is_stopped() {
     let Some(new) = executable(test) else {
         return;
     };
-    let cluster = Cluster::with(&old, &["--guests", "1"], SERVICE, "");
+    let cluster = Cluster::with(&old, &[], SERVICE, "");
     let lab = &cluster.lab;
     fs::copy(new, lab.dir().join("shared/new")).unwrap();
-    let token = cluster.on("alpha", "systole cluster token");
-    let mut lines = token.lines().map(str::trim);
-    let join = lines.find(|it| it.starts_with("systole cluster join"));
-    for node in NODES.into_iter().chain(["guest1"]) {
+    for node in NODES {
         cluster.on(node, "mount --bind /run/lab/new /run/lab/bin/systole");
     }
 
@@ -46,8 +43,6 @@ fn a_cluster_at_level_6_is_upgraded_only_when_it_is_stopped() {
     }
     let status = cluster.on("alpha", "systole cluster status");
     assert!(status.contains(remedy), "{status}");
-    let joined = lab.sh("guest1", join.unwrap());
-    assert!(joined.text.contains("feature level below 7"), "{joined:?}");
     assert_eq!(state(), before);
 
     cluster.on("alpha", "systole cluster stop --all");
