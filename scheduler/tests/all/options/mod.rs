@@ -61,7 +61,7 @@ const ELSEWHERE: &[(Setting, &str, &str)] = &[
     (
         cluster::HOLD_FEATURE_LEVEL,
         "crmd/core/tests/all/ordinary_days/upgrades.rs",
-        "a_held_level_rises_only_when_it_is_released",
+        "neither_a_replaced_configuration_nor_an_invalid_value_ends_the_hold",
     ),
     (
         cluster::LAST_MAN_STANDING,
