@@ -5,7 +5,7 @@
 //! deletes nothing while no member answers.
 
 use crate::{events::Event, local_server::Client, threads};
-use cib::Element;
+use cib::{Element, remote::SecretFileParameter};
 use protocol::{
     disclosure::{Disclosure, refers_to},
     ids::NodeName,
@@ -111,7 +111,7 @@ fn surplus(
 ) -> BTreeSet<PathBuf> {
     let disclosure = Disclosure::of(whole, now_s);
     // The document has stars in place of most references, so only the briefing can name all the files.
-    let knows_references = cib::remote::SecretFileParameter::cib_has_complete_list(briefing);
+    let knows_references = SecretFileParameter::cib_has_complete_list(briefing);
     files.retain(|file| {
         let name = file
             .file_name()
@@ -176,10 +176,9 @@ mod tests {
             gone(r#"<cib><status><lrm_resource id="db"/></status></cib>"#),
             [Path::new("bmc.password")]
         );
+        let list = SecretFileParameter::build_complete_list_element(std::iter::empty());
         assert_eq!(
-            gone(
-                r#"<cib><configuration><resources><template id="db"/></resources></configuration></cib>"#
-            ),
+            gone(&format!("<cib><status>{}</status></cib>", list.to_xml())),
             ["bmc.password", &reference].map(Path::new)
         );
     }

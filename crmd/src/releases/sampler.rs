@@ -15,10 +15,11 @@ pub(super) type Variant = (&'static str, &'static str);
 /// Returns values of `T` that together contain every variant, each with the variants that no earlier one has.
 pub(super) fn values<T: DeserializeOwned>() -> Vec<(T, Vec<Variant>)> {
     let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
-    let mut path = Vec::new();
+    let (mut path, mut tried) = (Vec::new(), BTreeSet::new());
     loop {
         let walk = RefCell::new(Walk {
             path,
+            tried: tried.clone(),
             ..Walk::default()
         });
         let value = T::deserialize(Sampler {
@@ -31,19 +32,26 @@ pub(super) fn values<T: DeserializeOwned>() -> Vec<(T, Vec<Variant>)> {
             found.push((value.unwrap(), new));
         }
         path = end;
-        while path.pop_if(|(taken, all)| *taken + 1 == *all).is_some() {}
+        while let Some((.., place)) = path.pop_if(|(taken, all, _)| *taken + 1 == *all) {
+            tried.insert(place);
+        }
         match path.last_mut() {
-            Some((taken, _)) => *taken += 1,
+            Some((taken, ..)) => *taken += 1,
             None => return found,
         }
     }
 }
 
+/// The name of a field, and of the enum in it.
+type Place = (&'static str, &'static str);
+
 /// The making of one value.
 #[derive(Default)]
 struct Walk {
-    /// For each enum on the way: the variant to take, and how many there are.
-    path: Vec<(usize, usize)>,
+    /// For each enum on the way: the variant to take, how many are to be tried, and its place.
+    path: Vec<(usize, usize, Place)>,
+    /// The places at which every variant has been tried. They keep their first variant, or the combinations would multiply.
+    tried: BTreeSet<Place>,
     met: Vec<Variant>,
     /// The last number given out.
     number: u64,
@@ -154,7 +162,13 @@ impl<'de> de::Deserializer<'de> for Sampler<'_> {
         let mut walk = self.walk.borrow_mut();
         let step = walk.met.len();
         if step == walk.path.len() {
-            walk.path.push((0, variants.len()));
+            let place = (self.field, name);
+            let all = if walk.tried.contains(&place) {
+                1
+            } else {
+                variants.len()
+            };
+            walk.path.push((0, all, place));
         }
         let variant = variants[walk.path[step].0];
         walk.met.push((name, variant));

@@ -157,6 +157,12 @@ fn every_new_kind_of_entry_or_message_is_behind_a_feature_level() {
     let released = folder(releases().last().unwrap()).join("samples/variants.txt");
     let released = fs::read_to_string(released).unwrap();
     let mut new = exchanged_variants();
+    let is_known = |line: &&str| {
+        new.iter()
+            .any(|(of, name)| *line == format!("{of}::{name}"))
+    };
+    let missed = Vec::from_iter(released.lines().filter(|line| !is_known(line)));
+    assert_eq!(missed, [""; 0], "the samples lack released variants");
     new.retain(|(of, name)| !released.lines().any(|l| l == format!("{of}::{name}")));
     assert_eq!(
         new, BEHIND_A_LEVEL,
