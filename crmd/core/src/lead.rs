@@ -114,6 +114,17 @@ impl Lead<'_> {
     /// All that a coordinator does while the feature level is too low: it lets a person remove what keeps the level down, and lets
     /// the monitors of running resources set their attributes.
     fn await_level(&mut self) {
+        // What a rebooted member says about its level counts only once its old life has ended.
+        let facts = &self.local.facts;
+        let rebooted = facts.state.members.iter().filter_map(|(name, member)| {
+            let old = member.admitted.as_ref().filter(|_| member.is_active())?;
+            let has_rebooted =
+                facts.is_present(name) && old.number < facts.identity_of(name)?.life.number;
+            has_rebooted.then(|| (name.clone(), old.clone()))
+        });
+        for (name, old) in Vec::from_iter(rebooted) {
+            self.old_life_over(&name, &old);
+        }
         self.raise_level();
         self.pump_changes();
         self.resend_orders();

@@ -359,7 +359,7 @@ impl Lead<'_> {
     }
 
     /// A new life proves that the old one has ended.
-    fn old_life_over(&mut self, name: &NodeName, old: &Life) {
+    pub(in crate::lead) fn old_life_over(&mut self, name: &NodeName, old: &Life) {
         let open = self
             .local
             .facts
