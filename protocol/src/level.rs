@@ -114,12 +114,19 @@ impl TooLow {
         })
     }
 
+    /// Whether anything keeps the level down. Otherwise it is about to rise.
+    #[must_use]
+    pub fn lasts(&self) -> bool {
+        self.is_held || !self.absent.is_empty() || !self.outdated.is_empty()
+    }
+
     /// What is wrong, as a sentence without its full stop.
     #[must_use]
     pub fn what(&self) -> String {
         format!(
-            "The cluster has feature level {}, and this version of Systole starts, stops and fences nothing below level {}",
+            "The cluster has feature level {}, and Systole {} starts, stops and fences nothing below level {}",
             self.level,
+            env!("CARGO_PKG_VERSION"),
             Level::OLDEST_SERVED
         )
     }
@@ -133,10 +140,14 @@ impl TooLow {
                 self.outdated.join(", ")
             )
         });
-        let absent = self.absent.iter().map(|node| {
+        let absent = (!self.absent.is_empty()).then(|| {
+            let (who, node) = match &self.absent[..] {
+                [one] => (format!("{one} is"), &**one),
+                more => (format!("{} are", more.join(", ")), "NAME"),
+            };
             format!(
-                "{node} is not heard, so start it with release 0.7.0 or later, or remove it (systole cluster leave --node {node}, \
-                 or systole cluster takeover if the others have no quorum)"
+                "{who} not heard, so start Systole 0.7.0 or later there; a node that is off for good must be removed (stonith_admin \
+                 --confirm {node}, then systole cluster leave --node {node}; without a quorum, systole cluster takeover)"
             )
         });
         let name = HOLD_FEATURE_LEVEL.name;

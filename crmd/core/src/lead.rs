@@ -128,6 +128,7 @@ impl Lead<'_> {
         self.raise_level();
         self.pump_changes();
         self.resend_orders();
+        self.answer_waiters();
     }
 
     fn tend_members(&mut self) {

@@ -73,6 +73,7 @@ use network::{Cut, DownLink, Link};
 pub(crate) use pair::Pair;
 pub(crate) use problems::can_fence;
 pub use problems::{Problem, of_drill, problem, starts_nothing};
+use protocol::view::ABSENT;
 use protocol::{
     electorate::Rules,
     record::Record,
@@ -693,6 +694,8 @@ impl Answer {
         // Worst first: problems of the whole cluster, then what is down, then what is only a restriction.
         let partner = live.and_then(|live| Pair::of(live, rules));
         let of_pair = partner.and_then(|pair| pair.problem(view, &fencing));
+        let awaits_level =
+            low_level.is_some() && live.is_some_and(feature_level::runs_this_version);
         let mut problems = Vec::from_iter(low_level);
         problems.extend(problems::whole(cib, view, &cluster, of_pair));
         problems.extend(live.and_then(|live| network::edited(live, &in_file, ports_in_file?)));
@@ -827,6 +830,14 @@ impl Answer {
                 .filter(|c| c.is_hidden)
                 .map(problems::of_concern)
                 .collect();
+            notes.clear();
+        } else if awaits_level {
+            // Most other advice is to wait for a start or a fencing, which will not come.
+            let concerns = live.iter().flat_map(|live| &live.concerns);
+            let lasting = concerns.filter(|c| c.is_hidden && c.kind != ABSENT);
+            problems.truncate(1);
+            problems.extend(lasting.map(problems::of_concern));
+            problems.extend(network::problems(own, &uncut));
             notes.clear();
         } else if live.is_some_and(|live| limited::is_remote(live) && !live.quorate) {
             (problems, notes) = (vec![remotes::cut_off(view, own)], Vec::new());

@@ -9,6 +9,7 @@ use super::{
 use crate::report::Report;
 use clap::Args;
 use client::unit::{UNIT, unit_enabled, unit_installed};
+use diagnosis::status::feature_level::too_low;
 use protocol::{
     request::Request,
     view::{Concern, NodeView},
@@ -97,8 +98,13 @@ impl Start {
             return Err(format!("the cluster does not admit this node: {what}\n-> {next}").into());
         }
         if !is_online {
+            let view = call::state(config).await;
+            let is_level_low = view.is_ok_and(|view| too_low(&view, false).is_some());
             report.line(
-                "The cluster has not admitted it yet: that requires quorum (see `systole status`).",
+                match is_level_low {
+                    true => "The cluster has not admitted it yet, because the feature level is too low (see `systole status`).",
+                    false => "The cluster has not admitted it yet: that requires quorum (see `systole status`).",
+                },
             );
         }
         match started {

@@ -30,10 +30,10 @@ pub fn too_low(live: &NodeView, is_held: bool) -> Option<Problem> {
     });
     let low = TooLow::of(live.level(), is_held, members)?;
     let mut what = format!("{}.", low.what());
-    if live.version != VERSION {
+    if !runs_this_version(live) {
         let (version, node) = (&live.version, &live.node);
         what += &format!(
-            " Version {version} still runs on {node}, and must not be replaced while it runs."
+            " {node} still runs version {version}, so its daemons cannot be upgraded yet."
         );
     }
     let next = match is_remote {
@@ -45,7 +45,11 @@ pub fn too_low(live: &NodeView, is_held: bool) -> Option<Problem> {
 
 /// Returns why this version must not replace the running daemons: they manage a cluster that it would not manage.
 pub fn obstacle_to_upgrade(live: &NodeView, is_held: bool) -> Option<Problem> {
-    too_low(live, is_held).filter(|_| live.version != VERSION)
+    too_low(live, is_held).filter(|_| !runs_this_version(live))
+}
+
+pub(super) fn runs_this_version(live: &NodeView) -> bool {
+    live.version == VERSION
 }
 
 #[cfg(test)]

@@ -1027,7 +1027,9 @@ impl Lead<'_> {
 
     pub(in crate::lead) fn answer_waiters(&mut self) {
         for (origin, id) in std::mem::take(&mut self.c.work.removals) {
-            match self.local.facts.raft.may_vote(id) {
+            // The voters do not change until the feature level has risen.
+            let facts = &self.local.facts;
+            match facts.raft.may_vote(id) && facts.permits().may_manage() {
                 true => self.c.work.removals.push((origin, id)),
                 false => self.reply(&origin, Response::Done),
             }

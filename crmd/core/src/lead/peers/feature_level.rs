@@ -56,12 +56,12 @@ pub(in crate::lead) fn refusal(facts: &Facts, request: &Request) -> Option<Respo
             | Request::Record { .. }
             | Request::RemoveMember { .. }
             | Request::TakeOver { .. }
-            | Request::WaitIdle
     );
     // A new cluster has no members until its first entries are committed.
     if is_served || facts.permits().may_manage() || facts.state.members.is_empty() {
         return None;
     }
-    let text = too_low(facts).map(|it| format!("{}: {}", it.what(), it.remedy()))?;
+    let low = too_low(facts).filter(|low| low.lasts() || *request != Request::WaitIdle)?;
+    let text = format!("{}: {}", low.what(), low.remedy());
     Some(refused(RefusalKind::Other, text))
 }

@@ -137,6 +137,22 @@ fn a_member_that_is_down_keeps_the_level_down_until_it_is_removed() {
 }
 
 #[test]
+fn nobody_waits_in_vain_while_the_level_is_held() {
+    let mut stage = leading_at(6, &["b"]);
+    stage.ask(option("hold-feature-level", "true"));
+    stage.pass(30_000);
+    stage.answers.clear();
+    stage.ask(Request::RemoveMember { node: "c".into() });
+    stage.ask(Request::WaitIdle);
+    assert_nothing_is_managed(&stage);
+    let answers = &stage.answers[..];
+    assert!(
+        matches!(answers, [Response::Done, Response::Refused(it)] if it.text.contains("end the hold")),
+        "{answers:?}"
+    );
+}
+
+#[test]
 fn the_rest_of_a_pair_fences_nobody_and_serves_after_a_takeover() {
     let mut stage = leading_at(6, &["b"]);
     stage.ask(option("hold-feature-level", "true"));
