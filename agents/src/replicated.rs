@@ -1,4 +1,4 @@
-//! The shell of the agents for replicated data. The crate `replication` decides, a [`Driver`] knows one kind of server, and this module
+//! The shell of the agents for replicated data. The crate `replication` decides, a `Driver` knows one kind of server, and this module
 //! does what is the same for all of them: the OCF actions, the cluster's record, scores and reports, and the processes in the background.
 
 mod driver;

@@ -78,7 +78,7 @@ impl OcfCode {
     }
 }
 
-/// The exit code that a cluster uses when an agent returns `number` ([`OcfCode::counts_as`]).
+/// The exit code that a cluster uses when an agent returns `number` (`OcfCode::counts_as`).
 pub fn effective_code(number: i32) -> i32 {
     OcfCode::from_number(number).map_or(number, |code| code.counts_as().number())
 }

@@ -54,7 +54,7 @@ impl FenceOrder {
 }
 
 /// How certain it is that a node is down. safety.md, 24 lists what each grade permits. People are shown a
-/// [`Confirmation`](crate::confirmation::Confirmation).
+/// [`Confirmation`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Grade {

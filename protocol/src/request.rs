@@ -284,7 +284,7 @@ pub enum Response {
     History(History),
     /// Join tokens.
     Tokens(Vec<TokenView>),
-    /// Private attributes: node, name without [`PRIVATE`](crate::request::PRIVATE), value.
+    /// Private attributes: node, name without [`PRIVATE`], value.
     PrivateAttributes(Vec<(NodeName, String, String)>),
     /// The request was refused; nothing changed.
     Refused(Refusal),

@@ -458,7 +458,7 @@ pub(crate) fn new_actions(before: &Element, after: &Element, now_s: i64) -> Vec<
     changes.iter().map(ToString::to_string).collect()
 }
 
-/// Like [`new_actions`], as values.
+/// Like `new_actions`, as values.
 pub fn new_changes(before: &Element, after: &Element, now_s: i64) -> Vec<scheduler::Planned> {
     let decide = |cib: &Element| scheduler::schedule(cib, now_s);
     let plan = |cib: &Element| restarts::last_decision(cib, decide, now_s).1.plan;
