@@ -8,9 +8,8 @@ use protocol::{
     view::NodeView,
 };
 use std::{
-    net::{IpAddr, Ipv4Addr},
+    net::{IpAddr, Ipv4Addr, TcpListener},
     process::{Child, Command, Stdio},
-    sync::atomic::{AtomicU8, Ordering},
     time::Instant,
 };
 use tempfile::TempDir;
@@ -21,31 +20,45 @@ mod damage;
 mod raft_calls;
 mod strangers;
 
-/// Returns an address that only this test process uses, so that other tests can run at the same time.
-fn address(cluster: u8, node: u8) -> IpAddr {
-    let process = (std::process::id() % 200) as u8 + 50;
-    Ipv4Addr::new(127, process, cluster, node).into()
-}
-
 struct Cluster {
     dir: TempDir,
     authority: Authority,
-    number: u8,
+    network: Network,
+}
+
+/// A network of loopback that no other test uses, in any process, for as long as this exists.
+struct Network {
+    prefix: [u8; 2],
+    /// The kernel gives a port to only one socket at a time, and the prefix is the number of that port.
+    _reservation: TcpListener,
+}
+
+impl Network {
+    fn reserve() -> Self {
+        let socket = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        Self {
+            prefix: socket.local_addr().unwrap().port().to_be_bytes(),
+            _reservation: socket,
+        }
+    }
+
+    fn address(&self, node: u8) -> IpAddr {
+        Ipv4Addr::new(127, self.prefix[0], self.prefix[1], node).into()
+    }
 }
 
 impl Cluster {
     fn new() -> Self {
-        static NUMBER: AtomicU8 = AtomicU8::new(1);
         Self {
             dir: tempfile::tempdir().unwrap(),
             authority: Authority::create("test", "c1").unwrap(),
-            number: NUMBER.fetch_add(1, Ordering::SeqCst),
+            network: Network::reserve(),
         }
     }
 
     fn config(&self, number: u8) -> Config {
         let base = self.dir.path().join(format!("node{number}"));
-        let address = address(self.number, number);
+        let address = self.network.address(number);
         let text = format!(
             "[cluster]\nname = \"test\"\nid = \"c1\"\n\
              [node]\nname = \"node{number}\"\nraft_id = {number}\naddresses = [\"{address}\"]\n\
@@ -56,7 +69,7 @@ impl Cluster {
         let members = match number {
             1 => String::new(),
             _ => {
-                let address = self::address(self.number, 1);
+                let address = self.network.address(1);
                 format!("[[members]]\nnode = \"node1\"\nraft_id = 1\naddresses = [\"{address}\"]\n")
             }
         };

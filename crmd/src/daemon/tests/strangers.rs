@@ -150,7 +150,7 @@ async fn a_removed_node_is_refused_in_the_middle_of_a_stream_and_anew() {
     let cluster = Cluster::new();
     let founder = cluster.started().await;
     let node2 = cluster.identity("node2");
-    let address = address(cluster.number, 2);
+    let address = cluster.network.address(2);
     founder
         .takes_in(address, node2.named(), &node2.named().key)
         .await;
@@ -175,7 +175,7 @@ async fn an_older_program_is_refused_and_an_unknown_message_of_a_later_one_is_sk
     let cluster = Cluster::new();
     let founder = cluster.started().await;
     let node2 = cluster.identity("node2");
-    let address = address(cluster.number, 2);
+    let address = cluster.network.address(2);
     founder
         .takes_in(address, node2.named(), &node2.named().key)
         .await;
@@ -195,7 +195,7 @@ async fn a_reinstalled_node_is_a_member_and_its_old_certificate_is_not() {
     let cluster = Cluster::new();
     let founder = cluster.started().await;
     let (old, new) = (cluster.identity("node2"), cluster.identity("node2"));
-    let address = address(cluster.number, 2);
+    let address = cluster.network.address(2);
     let first = founder
         .takes_in(address, old.named(), &old.named().key)
         .await;
