@@ -1,16 +1,20 @@
-//! Lists and ends the TCP connections to a virtual IP address that moves between nodes. Also makes UDP servers reply from that address.
+//! Lists and ends the TCP connections to a virtual IP address that moves between nodes. Also makes UDP servers reply from that address,
+//! and holds back the answers of a TCP server.
 //!
 //! The daemon on the node that has the address lists its connections, and the daemons on the other nodes keep that list in a [`Store`].
 //! When the address moves to one of those nodes, its resource agent uses the list to tell the clients that their connections have ended. A
 //! wrong or outdated list must never do more harm than causing a few needless packets.
 
 mod forwarded;
+mod hold;
 mod netlink;
+mod nftables;
 mod snapshot;
 mod sockets;
 mod store;
 mod udp;
 
+pub use hold::Hold;
 pub use snapshot::Snapshot;
 pub use sockets::{Socket, check_kernel};
 pub use store::Store;

@@ -9,13 +9,18 @@ use rustix::{
     io::Errno,
     net::{self, AddressFamily, SocketFlags, SocketType, netlink::SOCK_DIAG},
 };
-use std::{io, net::IpAddr};
+use std::{
+    io,
+    net::{IpAddr, SocketAddrV4},
+};
 
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const SOCK_DESTROY: u16 = 21;
 const TCP: u8 = 6;
 /// The states in which the other end may not know of an end: ESTABLISHED, SYN_RECV, FIN_WAIT1 and CLOSE_WAIT.
 const OPEN: u32 = 1 << 1 | 1 << 3 | 1 << 4 | 1 << 8;
+/// The states in which a socket may have data to send: those, LAST_ACK and CLOSING.
+const SENDING: u32 = OPEN | 1 << 9 | 1 << 11;
 const FIN_WAIT1: u8 = 4;
 
 /// `struct inet_diag_sockid`: both ports, both addresses, the interface and a cookie. Without the cookie, a request for a connection
@@ -47,17 +52,56 @@ impl Socket {
         addresses: &[IpAddr],
         spared: &[u16],
     ) -> io::Result<Vec<Self>> {
+        Self::list(OPEN, addresses.iter().any(IpAddr::is_ipv6), |it| {
+            let is_spared = [0, 2].iter().any(|at| spared.contains(&it.port(*at)));
+            [4, 20].iter().any(|at| addresses.contains(&it.ip(*at))) && !is_spared
+        })
+    }
+
+    /// Returns the sockets with this local port that may still send data.
+    pub(crate) fn sending_from(port: u16) -> io::Result<Vec<Self>> {
+        Self::list(SENDING, false, |it| it.port(0) == port)
+    }
+
+    /// Returns the user whose process has the end `local` of a connection to `peer`.
+    ///
+    /// # Errors
+    /// No process has that socket open, or the kernel cannot list sockets.
+    pub fn user_of(local: SocketAddrV4, peer: SocketAddrV4) -> io::Result<u32> {
+        let mut socket = Self::any(IPV4);
+        socket.id[..2].copy_from_slice(&local.port().to_be_bytes());
+        socket.id[2..4].copy_from_slice(&peer.port().to_be_bytes());
+        socket.id[4..8].copy_from_slice(&local.ip().octets());
+        socket.id[20..24].copy_from_slice(&peer.ip().octets());
+        // This cookie matches every socket.
+        socket.id[40..].fill(0xff);
+        let mut user = None;
+        Kernel::open(SOCK_DIAG)?.ask(
+            [socket.request(SOCK_DIAG_BY_FAMILY, NLM_F_ACK, OPEN)],
+            |answer| {
+                let field = |at| Some(u32::from_ne_bytes(*answer.get(at..)?.first_chunk()?));
+                let (uid, inode) = (field(64), field(68));
+                // The kernel answers with a listening socket if it has no such connection, and names root for a closed one.
+                let is_connected = Self::read(answer).is_some_and(|it| it.port(2) == peer.port());
+                user = uid.filter(|_| is_connected && inode != Some(0));
+            },
+        )?;
+        user.ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+
+    fn list(
+        states: u32,
+        needs_ipv6: bool,
+        is_meant: impl Fn(&Self) -> bool,
+    ) -> io::Result<Vec<Self>> {
         let (mut kernel, mut found) = (Kernel::open(SOCK_DIAG)?, Vec::new());
         // A socket for IPv6 can have a connection of IPv4 too.
         for family in [IPV4, IPV6] {
-            let request = Self::any(family).request(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP);
+            let request = Self::any(family).request(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, states);
             let listed = kernel.ask([request], |answer| {
-                found.extend(Self::read(answer).filter(|it| {
-                    let is_spared = [0, 2].iter().any(|at| spared.contains(&it.port(*at)));
-                    [4, 20].iter().any(|at| addresses.contains(&it.ip(*at))) && !is_spared
-                }));
+                found.extend(Self::read(answer).filter(&is_meant))
             });
-            if family == IPV4 || addresses.iter().any(IpAddr::is_ipv6) {
+            if family == IPV4 || needs_ipv6 {
                 listed?;
             }
         }
@@ -93,7 +137,7 @@ impl Socket {
     pub fn destroy(all: &[Self]) -> io::Result<()> {
         let mut kernel = Kernel::open(SOCK_DIAG)?;
         for socket in all {
-            let answer = kernel.ask([socket.request(SOCK_DESTROY, NLM_F_ACK)], |_| {});
+            let answer = kernel.ask([socket.request(SOCK_DESTROY, NLM_F_ACK, OPEN)], |_| {});
             // Otherwise it has ended by itself.
             let errno = answer.as_ref().err().and_then(Errno::from_io_error);
             if !matches!(errno, Some(Errno::NOENT | Errno::STALE)) {
@@ -121,8 +165,8 @@ impl Socket {
     }
 
     /// Builds a `sock_diag` netlink request about this socket, with the message type `kind`. Its payload is a `struct inet_diag_req_v2`.
-    fn request(&self, kind: u16, flags: u16) -> Request {
-        let head = [[self.family, TCP, 0, 0], OPEN.to_ne_bytes()];
+    fn request(&self, kind: u16, flags: u16, states: u32) -> Request {
+        let head = [[self.family, TCP, 0, 0], states.to_ne_bytes()];
         (kind, flags, [head.as_flattened(), &self.id].concat())
     }
 
@@ -158,6 +202,20 @@ pub fn check_kernel() -> Result<(), String> {
 mod tests {
     use super::*;
     use std::net::{TcpListener, TcpStream};
+
+    #[test]
+    fn the_user_of_a_connection_is_known_while_its_socket_is_open() {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = TcpStream::connect(server.local_addr().unwrap()).unwrap();
+        let [from, to] = [client.local_addr(), client.peer_addr()]
+            .map(|it| it.unwrap().to_string().parse().unwrap());
+        assert_eq!(
+            Socket::user_of(from, to).unwrap(),
+            rustix::process::geteuid().as_raw()
+        );
+        drop(client);
+        assert!(Socket::user_of(from, to).is_err());
+    }
 
     #[test]
     fn only_the_connections_of_an_address_are_listed_and_none_with_a_spared_port() {

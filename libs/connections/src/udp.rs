@@ -13,9 +13,15 @@
 //! output: ip saddr != 192.0.2.100 ip daddr . udp dport . udp sport @asked ip saddr set 192.0.2.100
 //! ```
 
-use crate::netlink::{self, Kernel, Request, attribute, build_netfilter_payload, nested, number};
-use netlink_packet_core::{NLM_F_ACK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL};
-use rustix::net::netlink::NETFILTER;
+use crate::{
+    netlink::{self, Request, attribute, nested, number},
+    nftables::{
+        LOCAL_IN, LOCAL_OUT, NFT_CMP_EQ, NFT_CMP_NEQ, NFT_PAYLOAD_NETWORK_HEADER,
+        NFT_PAYLOAD_TRANSPORT_HEADER, NFT_REG32_00, Table, commit, compare, expression,
+        is_of_protocol, load, octets, text, value,
+    },
+};
+use netlink_packet_core::NLM_F_CREATE;
 use std::{io, net::IpAddr};
 
 /// How long the nftables set remembers a client after the client's last datagram to the virtual address.
@@ -24,25 +30,10 @@ const TIMEOUT_MS: u64 = 60_000;
 const MAX_TRACKED_CLIENT_SOCKETS: u32 = 1 << 20;
 const SET: &str = "asked";
 
-// Constants from linux/netfilter/nf_tables.h and nfnetlink.h. The numbers of netlink attributes are not listed here: each function that
-// needs some defines them as local variables.
-const NFNL_SUBSYS_NFTABLES: u8 = 10;
-const NFNL_MSG_BATCH_BEGIN: u16 = 16;
-const NFNL_MSG_BATCH_END: u16 = 17;
-const NFT_MSG_NEWTABLE: u8 = 0;
-const NFT_MSG_GETTABLE: u8 = 1;
-const NFT_MSG_DELTABLE: u8 = 2;
-const NFT_MSG_NEWCHAIN: u8 = 3;
-const NFT_MSG_NEWRULE: u8 = 6;
+// Constants from linux/netfilter/nf_tables.h.
 const NFT_MSG_NEWSET: u8 = 9;
-const NFT_CMP_EQ: u32 = 0;
-const NFT_CMP_NEQ: u32 = 1;
 const NFT_DYNSET_OP_UPDATE: u32 = 1;
 const NFT_DYNSET_OP_DELETE: u32 = 2;
-const NFT_PAYLOAD_NETWORK_HEADER: u32 = 1;
-const NFT_PAYLOAD_TRANSPORT_HEADER: u32 = 2;
-/// The first of the 32-bit registers of nftables, in which one expression of a rule leaves data for the next.
-const NFT_REG32_00: u32 = 8;
 const UDP: u8 = 17;
 
 /// A handle for the nftables table that makes one virtual IP address the source of the UDP replies to its clients.
@@ -68,7 +59,8 @@ impl UdpReplySourceRules {
     /// # Errors
     /// The kernel lacks nftables, or does not allow the change.
     pub fn install(self) -> io::Result<()> {
-        if self.exists()? {
+        let table = self.table();
+        if table.exists()? {
             return Ok(());
         }
         let asks = |comparison, operation| {
@@ -89,18 +81,17 @@ impl UdpReplySourceRules {
             vec![client_set_lookup_expression()],
             self.rewrite_source_address_expressions(),
         ];
-        let (local_in, local_out) = (1, 3);
         commit(vec![
-            self.request(NFT_MSG_NEWTABLE, NLM_F_CREATE | NLM_F_EXCL, &[]),
+            table.creation(),
             self.set(),
             // Priority 200 runs this chain after the usual firewall chains, so that datagrams that the firewall drops do not fill the set of clients.
-            self.chain("input", "filter", local_in, 200),
+            table.chain("input", "filter", LOCAL_IN, 200),
             // Priority -300 runs this chain before connection tracking, which therefore sees the corrected source address and recognises
             // the datagram as a reply.
-            self.chain("output", "route", local_out, -300),
-            self.rule("input", &asks(NFT_CMP_EQ, NFT_DYNSET_OP_UPDATE)),
-            self.rule("input", &asks(NFT_CMP_NEQ, NFT_DYNSET_OP_DELETE)),
-            self.rule("output", &answers.concat()),
+            table.chain("output", "route", LOCAL_OUT, -300),
+            table.rule("input", &asks(NFT_CMP_EQ, NFT_DYNSET_OP_UPDATE)),
+            table.rule("input", &asks(NFT_CMP_NEQ, NFT_DYNSET_OP_DELETE)),
+            table.rule("output", &answers.concat()),
         ])
     }
 
@@ -109,31 +100,15 @@ impl UdpReplySourceRules {
     /// # Errors
     /// The kernel does not allow the change.
     pub fn uninstall(self) -> io::Result<()> {
-        match self.exists() {
-            Ok(true) => commit(vec![self.request(NFT_MSG_DELTABLE, 0, &[])]),
-            _ => Ok(()),
-        }
+        self.table().delete()
     }
 
-    fn exists(self) -> io::Result<bool> {
-        match Kernel::open(NETFILTER)?.ask([self.request(NFT_MSG_GETTABLE, NLM_F_ACK, &[])], |_| {})
-        {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-            answer => answer.map(|()| true),
+    /// The colons of an IPv6 address become underscores in the name, because `nft` cannot parse a name with a colon.
+    fn table(self) -> Table {
+        Table {
+            family: netlink::family(self.0),
+            name: format!("systole-{}", self.0).replace(':', "_"),
         }
-    }
-
-    /// Builds an nftables request of the type `kind` for this address's table. Every type of request has the table's name as its first
-    /// attribute. The colons of an IPv6 address become underscores in that name, because `nft` cannot parse a name with a colon.
-    fn request(self, kind: u8, flags: u16, attributes: &[Vec<u8>]) -> Request {
-        let table = text(1, &format!("systole-{}", self.0).replace(':', "_"));
-        let body =
-            build_netfilter_payload(netlink::family(self.0), &[&[table], attributes].concat());
-        (
-            u16::from_be_bytes([NFNL_SUBSYS_NFTABLES, kind]),
-            flags,
-            body,
-        )
     }
 
     fn set(self) -> Request {
@@ -151,47 +126,23 @@ impl UdpReplySourceRules {
             number(id, 1),
             attribute(timeout, &TIMEOUT_MS.to_be_bytes()),
         ];
-        self.request(NFT_MSG_NEWSET, NLM_F_CREATE, &attributes)
-    }
-
-    fn chain(self, own_name: &str, own_type: &str, hook_number: u32, priority: i32) -> Request {
-        let [name, hook, kind] = [3, 4, 7];
-        let place = [number(1, hook_number), number(2, priority.cast_unsigned())];
-        let attributes = [
-            text(name, own_name),
-            nested(hook, &place),
-            text(kind, own_type),
-        ];
-        self.request(NFT_MSG_NEWCHAIN, NLM_F_CREATE, &attributes)
-    }
-
-    fn rule(self, chain_name: &str, all: &[Vec<u8>]) -> Request {
-        let [chain, expressions] = [2, 4];
-        let attributes = [text(chain, chain_name), nested(expressions, all)];
-        self.request(NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND, &attributes)
+        self.table()
+            .request(NFT_MSG_NEWSET, NLM_F_CREATE, &attributes)
     }
 
     /// Returns the nftables expressions that match a UDP datagram whose source or destination address (`end`) equals the virtual address,
     /// or differs from it, depending on `comparison`.
     fn match_udp_address_expressions(self, end: End, comparison: u32) -> Vec<Vec<u8>> {
-        let ([register, key], transport_protocol) = ([1, 2], 16);
-        vec![
-            expression(
-                "meta",
-                &[
-                    number(register, NFT_REG32_00),
-                    number(key, transport_protocol),
-                ],
-            ),
-            compare(NFT_CMP_EQ, &[UDP]),
+        let address = vec![
             load(
                 NFT_REG32_00,
                 NFT_PAYLOAD_NETWORK_HEADER,
                 self.offset(end),
                 self.length(),
             ),
-            compare(comparison, &self.bytes()),
-        ]
+            compare(comparison, &octets(self.0)),
+        ];
+        [is_of_protocol(UDP), address].concat()
     }
 
     /// Returns the nftables expressions that load the key for the set of clients into registers: the client's address, the client's port
@@ -242,7 +193,7 @@ impl UdpReplySourceRules {
             number(checksum_offset, has_checksum * 10),
             number(checksum_flags, covers_source),
         ];
-        let loading = [number(1, NFT_REG32_00), value(2, &self.bytes())];
+        let loading = [number(1, NFT_REG32_00), value(2, &octets(self.0))];
         vec![
             expression("immediate", &loading),
             expression("payload", &writing),
@@ -256,53 +207,8 @@ impl UdpReplySourceRules {
     }
 
     fn length(self) -> u32 {
-        self.bytes().len() as u32
+        octets(self.0).len() as u32
     }
-
-    fn bytes(self) -> Vec<u8> {
-        match self.0 {
-            IpAddr::V4(ip) => ip.octets().to_vec(),
-            IpAddr::V6(ip) => ip.octets().to_vec(),
-        }
-    }
-}
-
-/// Sends these nftables requests to the kernel as one batch. The kernel applies either all of them or none.
-fn commit(mut changes: Vec<Request>) -> io::Result<()> {
-    if let Some((_, flags, _)) = changes.last_mut() {
-        *flags |= NLM_F_ACK;
-    }
-    let mark = |kind| vec![(kind, 0, vec![0, 0, 0, NFNL_SUBSYS_NFTABLES])];
-    let batch = [
-        mark(NFNL_MSG_BATCH_BEGIN),
-        changes,
-        mark(NFNL_MSG_BATCH_END),
-    ]
-    .concat();
-    Kernel::open(NETFILTER)?.ask(batch, |_| {})
-}
-
-fn expression(kind: &str, attributes: &[Vec<u8>]) -> Vec<u8> {
-    let [element, name, data] = [1, 1, 2];
-    nested(element, &[text(name, kind), nested(data, attributes)])
-}
-
-fn load(register: u32, header: u32, offset: u32, length: u32) -> Vec<u8> {
-    let numbered = (1..).zip([register, header, offset, length]);
-    expression(
-        "payload",
-        &Vec::from_iter(numbered.map(|(kind, it)| number(kind, it))),
-    )
-}
-
-fn compare(comparison: u32, bytes: &[u8]) -> Vec<u8> {
-    let [register, operation, data] = [1, 2, 3];
-    let attributes = [
-        number(register, NFT_REG32_00),
-        number(operation, comparison),
-        value(data, bytes),
-    ];
-    expression("cmp", &attributes)
 }
 
 fn modify_client_set_expression(change: u32) -> Vec<u8> {
@@ -320,12 +226,4 @@ fn modify_client_set_expression(change: u32) -> Vec<u8> {
 fn client_set_lookup_expression() -> Vec<u8> {
     let [set, key] = [1, 2];
     expression("lookup", &[text(set, SET), number(key, NFT_REG32_00)])
-}
-
-fn value(kind: u16, bytes: &[u8]) -> Vec<u8> {
-    nested(kind, &[attribute(1, bytes)])
-}
-
-fn text(kind: u16, text: &str) -> Vec<u8> {
-    attribute(kind, &[text.as_bytes(), &[0]].concat())
 }
