@@ -5,7 +5,9 @@
 //! A driver chooses the one module that matches how its server acknowledges a write: [`wait_all`], [`wait_any`] or [`asynchronous`].
 
 pub mod asynchronous;
+pub mod comparison;
 pub mod hang;
+pub mod hold;
 pub mod new_copy;
 pub mod readers;
 pub mod record;
