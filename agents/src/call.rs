@@ -28,7 +28,7 @@ pub(crate) struct Call {
 }
 
 /// What another process of the same resource needs to carry out a call.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Sent {
     parameters: BTreeMap<String, String>,
     elapsed: Duration,
@@ -90,6 +90,16 @@ impl Call {
         Sent {
             parameters: self.parameters.clone(),
             elapsed: self.began.elapsed(),
+        }
+    }
+
+    /// The same without what differs from one operation to the next.
+    pub(crate) fn lasting(&self) -> Sent {
+        let mut parameters = self.parameters.clone();
+        parameters.retain(|name, _| !name.starts_with("CRM_meta_") || name == "CRM_meta_on_node");
+        Sent {
+            parameters,
+            elapsed: Duration::ZERO,
         }
     }
 

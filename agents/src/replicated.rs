@@ -1,11 +1,18 @@
 //! The shell of the agents for replicated data. The crate `replication` decides, a `Driver` knows one kind of server, and this module
 //! does what is the same for all of them: the OCF actions, the cluster's record, scores and reports, and the processes in the background.
 
+pub(crate) mod comparison;
 mod driver;
+mod folder;
+pub(crate) mod guard;
 mod readers;
+pub(crate) mod relay;
 mod resident;
 mod shell;
 pub(crate) mod silence;
+mod tunnel;
+pub(crate) mod unwritten;
+pub(crate) mod ways;
 pub(crate) mod worker;
 
 pub(crate) use self::{
@@ -58,7 +65,11 @@ pub(crate) fn run<D: Driver>(action: &str, call: &Call) -> Result<OcfCode, Failu
     }
     let done = match action {
         "monitor" => return resident::monitor::<D>(call, monitor::<D>),
-        "start" => operate(call, D::start),
+        "start" => operate(call, |it: &mut D| {
+            // A copy whose server answers can then also be reached through the tunnel.
+            ways::open_exit(it);
+            it.start()
+        }),
         "stop" => stop::<D>(call),
         "promote" => operate(call, promote::<D>),
         "demote" => operate(call, D::demote),
@@ -73,9 +84,13 @@ pub(crate) fn run<D: Driver>(action: &str, call: &Call) -> Result<OcfCode, Failu
         }),
         "validate-all" => call
             .time(crate::hang::TIMEOUT)
-            .and_then(|_| D::validate(call)),
-        resident::SERVE => resident::serve::<D>(call, monitor::<D>),
-        resident::KEEP => resident::keep::<D>(call),
+            .and_then(|_| ways::validate(call))
+            .and_then(|()| D::validate(call)),
+        folder::SERVE => resident::serve::<D>(call, monitor::<D>),
+        folder::KEEP => resident::keep::<D>(call),
+        folder::RELAY => relay::serve::<D>(call),
+        comparison::COMPARE => comparison::compare::<D>(call),
+        comparison::ANSWER => comparison::answer::<D>(call),
         _ => D::work(action, call).unwrap_or_else(|| {
             let text = format!("there is no action '{action}'");
             Err(Failure::new(OcfCode::ErrUnimplemented, text))
@@ -96,7 +111,25 @@ fn operate<D: Driver, T>(
 }
 
 fn monitor<D: Driver>(call: &Call) -> Result<OcfCode, Failure> {
-    match operate(call, D::monitor) {
+    let look = |driver: &mut D| {
+        if !call.is_recurring() {
+            // A clean-up ends with a probe.
+            comparison::forget::<D>(call);
+        }
+        let code = driver.monitor()?;
+        match code {
+            OcfCode::NotRunning if call.is_recurring() => {}
+            OcfCode::NotRunning => relay::end::<D>(call),
+            _ => {
+                ways::open_exit(driver);
+                if call.is_recurring() {
+                    log(ways::try_all(driver).and_then(|()| comparison::tend(driver)));
+                }
+            }
+        }
+        Ok(code)
+    };
+    match operate(call, look) {
         // A node that lacks the server's programs has no copy.
         Err(failure) if failure.code == OcfCode::ErrInstalled && !call.is_recurring() => {
             Ok(OcfCode::NotRunning)
@@ -107,7 +140,9 @@ fn monitor<D: Driver>(call: &Call) -> Result<OcfCode, Failure> {
 
 fn stop<D: Driver>(call: &Call) -> Result<(), Failure> {
     resident::end::<D>(call);
+    comparison::cancel::<D>(call);
     D::stop(call)?;
+    relay::end::<D>(call);
     name_server(call, None);
     Ok(())
 }
@@ -120,6 +155,7 @@ fn promote<D: Driver>(driver: &mut D) -> Result<(), Failure> {
             .set_score(&me, Some(&Score::Never.to_string()))?;
         return Err(format!("{me} is a remote node, which cannot record a promotion").into());
     }
+    comparison::forget::<D>(driver.call());
     driver.promote()
 }
 

@@ -34,6 +34,9 @@ pub struct Report {
     /// How much of a new copy has arrived.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub percent: Option<u8>,
+    /// When a comparison of all its data last found it equal to the primary, in seconds since the epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub equal_at_s: Option<i64>,
     /// What a person has to know or to mend. Its words stay the same for as long as it lasts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Advice>,

@@ -19,8 +19,10 @@ impl Level {
     /// The lowest level at which this program manages a cluster, and the lowest that it accepts of another member's program. It
     /// opens the data of all lower levels, and then waits until the level has risen.
     pub const OLDEST_SERVED: Self = Self(7);
+    /// From this level on, every copy of a database has a relay, through which its replication is encrypted.
+    pub const RELAYS: Self = Self(8);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(7);
+    pub const SUPPORTED: Self = Self(8);
 
     /// Its number.
     #[must_use]

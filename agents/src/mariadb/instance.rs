@@ -65,7 +65,10 @@ pub(super) enum Found {
 impl Driver for Instance {
     type State = State;
     type Hints = Hints;
+    type Duty = replicated::unwritten::Unwritten;
+    type Content = replicated::unwritten::Unwritten;
 
+    const ENTRANCE: (&str, u16) = ("mysqld_t", 63132);
     const IS_SYNCHRONOUS: bool = true;
     const NEEDS_RECORD: bool = true;
 
@@ -97,6 +100,14 @@ impl Driver for Instance {
 
     fn server_process(&self) -> Option<Process> {
         self.state.process
+    }
+
+    fn endpoint(&mut self) -> Option<replicated::ways::Endpoint> {
+        None
+    }
+
+    fn direct_way(&mut self, _: &str) -> Option<replicated::ways::Way> {
+        None
     }
 
     fn validate(call: &Call) -> Result<(), Failure> {

@@ -91,7 +91,10 @@ fn clean_until(call: &Call, has_failed: bool) -> Instant {
 impl Driver for Instance {
     type State = State;
     type Hints = Hints;
+    type Duty = replicated::unwritten::Unwritten;
+    type Content = replicated::unwritten::Unwritten;
 
+    const ENTRANCE: (&str, u16) = ("postgresql_t", 113);
     const IS_SYNCHRONOUS: bool = true;
     const NEEDS_RECORD: bool = true;
 
@@ -120,6 +123,14 @@ impl Driver for Instance {
 
     fn server_process(&self) -> Option<Process> {
         Process::with_id(self.server.postmaster()?.pid)
+    }
+
+    fn endpoint(&mut self) -> Option<replicated::ways::Endpoint> {
+        None
+    }
+
+    fn direct_way(&mut self, _: &str) -> Option<replicated::ways::Way> {
+        None
     }
 
     fn validate(call: &Call) -> Result<(), Failure> {

@@ -55,7 +55,10 @@ pub(crate) struct Instance {
 impl Driver for Instance {
     type State = State;
     type Hints = Hints;
+    type Duty = replicated::unwritten::Unwritten;
+    type Content = replicated::unwritten::Unwritten;
 
+    const ENTRANCE: (&str, u16) = ("redis_t", 16379);
     const IS_SYNCHRONOUS: bool = false;
     /// The copies of a new service compare their data, with a stand-in for the record.
     const NEEDS_RECORD: bool = false;
@@ -77,6 +80,14 @@ impl Driver for Instance {
 
     fn server_process(&self) -> Option<Process> {
         self.state.process
+    }
+
+    fn endpoint(&mut self) -> Option<replicated::ways::Endpoint> {
+        None
+    }
+
+    fn direct_way(&mut self, _: &str) -> Option<replicated::ways::Way> {
+        None
     }
 
     fn validate(call: &Call) -> Result<(), Failure> {

@@ -1,6 +1,11 @@
 //! What the shell needs from the code that knows one kind of server.
 
-use super::RECORD;
+use super::{
+    RECORD,
+    comparison::Content,
+    relay::Duty,
+    ways::{Endpoint, Way},
+};
 use crate::{
     call::{Call, Failure},
     cluster::Cluster,
@@ -20,7 +25,14 @@ pub(crate) trait Driver: Sized + 'static {
     type State: Remembered;
     /// What the copies tell each other in their reports.
     type Hints: Default + Serialize;
+    /// What the relay does for this kind of server, besides the tunnel.
+    type Duty: Duty;
+    /// How the data of two copies is compared.
+    type Content: Content;
 
+    /// The SELinux domain of the server, and a port to which the usual policy lets that domain connect. The tunnel's entrances have that
+    /// port, so it must not be one on which servers usually listen.
+    const ENTRANCE: (&str, u16);
     /// Commits wait for the standbys in the record.
     const IS_SYNCHRONOUS: bool;
     /// No copy is promoted without a record, so the only copy of a single node has to choose itself.
@@ -36,6 +48,17 @@ pub(crate) trait Driver: Sized + 'static {
 
     /// The server's process, as the operation leaves it.
     fn server_process(&self) -> Option<Process>;
+
+    /// Where the other copies reach the server on this node, if that is known. Every monitor asks, and so does a start, before it begins.
+    fn endpoint(&mut self) -> Option<Endpoint>;
+
+    /// Where the server of another node listens, if that is known. The driver connects only by what `ways::to` makes of this.
+    fn direct_way(&mut self, node: &str) -> Option<Way>;
+
+    /// Logs in to the server of another node as a replica would. The shell tries this by both ways, so it must send no readable secret.
+    fn log_in(&mut self, _direct: &Way, _way: &Way) -> Result<(), String> {
+        Ok(())
+    }
 
     fn validate(call: &Call) -> Result<(), Failure>;
 

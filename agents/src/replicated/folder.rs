@@ -1,24 +1,26 @@
-//! The folder of a copy's resident process and its keeper. It has the socket, and a locked file for each of the two processes.
+//! The folder of a copy's resident process and its keeper, or that of its relay. It has the socket, and a locked file for each process.
 //!
 //! Only the agent's user may enter it. The processes are wanted for as long as it exists.
 
-use super::{KEEP, SERVE};
+use super::{Driver, silence};
 use crate::{
     call::{self, Call},
+    hang::Activity,
     programs::{self, in_seconds},
-    replicated::Driver,
     scratch::{self, Remembered as _},
 };
 use nix::{
     fcntl::{FcntlArg, fcntl},
     libc,
 };
+use replication::hang::Wait;
 use rustix::process::{Pid, Signal, kill_process_group};
-use socket2::{Domain, SockAddr, Socket, Type};
+use serde::{Serialize, de::DeserializeOwned};
+use socket2::{Domain, SockAddr, SockRef, Socket, Type};
 use std::{
     env,
     fs::{self, File},
-    io,
+    io::{self, BufRead as _, BufReader, Read as _, Write as _},
     os::{
         fd::AsRawFd as _,
         unix::{
@@ -28,8 +30,21 @@ use std::{
     },
     path::{Path, PathBuf},
     process::Command,
-    time::Instant,
+    time::{Duration, Instant},
 };
+
+/// The actions by which an agent becomes the resident process, its keeper and the relay.
+pub(super) const SERVE: &str = "resident";
+pub(super) const KEEP: &str = "keeper";
+pub(super) const RELAY: &str = "relay";
+
+/// How often the processes look after each other.
+pub(super) const TICK: Duration = Duration::from_secs(1);
+/// After this time, a process that neither answers nor does anything hangs. One that is short of a processor has longer.
+const HANG_MS: u64 = 3_000;
+const BUSY_MS: u64 = 20_000;
+/// How long a new process may take to listen.
+pub(super) const START_S: u64 = 6;
 
 const SOCKET: &str = "socket";
 
@@ -43,42 +58,51 @@ pub(super) struct Folder {
     /// the socket is short whatever the resource is called.
     handle: File,
     path: PathBuf,
+    /// The role of the process that listens on the socket.
+    listener: &'static str,
     agent: &'static str,
     /// Where the executable of this process was installed when the folder was opened.
     program: PathBuf,
 }
 
 impl Folder {
-    pub(super) fn open<D: Driver>(call: &Call) -> io::Result<Self> {
-        let path = scratch::file::<D::State>(call, SERVE);
+    pub(super) fn open<D: Driver>(call: &Call, listener: &'static str) -> io::Result<Self> {
+        let path = scratch::file::<D::State>(call, listener);
         Ok(Self {
             handle: File::open(&path)?,
             path,
+            listener,
             agent: D::State::AGENT,
             program: env::current_exe()?,
         })
     }
 
-    /// Creates the folder, and starts the keeper, which starts the resident process.
-    pub(super) fn create<D: Driver>(call: &Call) -> io::Result<Self> {
-        let path = scratch::file::<D::State>(call, SERVE);
+    /// Creates the folder, and starts the process with the role `first`.
+    pub(super) fn create<D: Driver>(
+        call: &Call,
+        listener: &'static str,
+        first: &str,
+    ) -> io::Result<Self> {
+        let path = scratch::file::<D::State>(call, listener);
         fs::DirBuilder::new().mode(0o700).create(path)?;
-        let folder = Self::open::<D>(call)?;
-        folder.spawn(KEEP).inspect_err(|_| folder.remove())?;
+        let folder = Self::open::<D>(call, listener)?;
+        folder.spawn(first).inspect_err(|_| folder.remove())?;
         Ok(folder)
     }
 
-    /// Kills both processes, and removes the folder. A process that is only just starting then finds that it is not wanted.
+    /// Kills the processes, and removes the folder. A process that is only just starting then finds that it is not wanted.
     pub(super) fn remove(&self) {
         let is_removed = || {
-            [KEEP, SERVE].into_iter().for_each(|role| self.kill(role));
+            [KEEP, self.listener]
+                .into_iter()
+                .for_each(|role| self.kill(role));
             self.dissolve();
             !self.exists()
         };
         programs::wait(Instant::now() + 20 * programs::MOMENT, is_removed);
     }
 
-    /// Removes the folder, so that both processes end by themselves.
+    /// Removes the folder, so that its processes end by themselves.
     pub(super) fn dissolve(&self) {
         if self.exists() {
             // The caller sees whether it is still there.
@@ -104,9 +128,39 @@ impl Folder {
     /// Does not wait for a listener that has too many connections already.
     pub(super) fn connect(&self) -> io::Result<UnixStream> {
         let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
-        socket.set_write_timeout(Some(super::TICK))?;
+        socket.set_write_timeout(Some(TICK))?;
         socket.connect(&SockAddr::unix(self.file(SOCKET))?)?;
         Ok(socket.into())
+    }
+
+    /// Sends a request as one line of JSON, and returns all that the process answers. Fails with `TimedOut` if the process hangs.
+    pub(super) fn exchange(&self, request: &impl Serialize) -> io::Result<Vec<u8>> {
+        let mut stream = self.connect()?;
+        stream.write_all(format!("{}\n", serde_json::to_string(request)?).as_bytes())?;
+        let (mut bytes, mut answer) = ([0; 4_096], Vec::new());
+        loop {
+            let receive = |until: Instant| {
+                let limit = until.duration_since(Instant::now()).max(programs::MOMENT);
+                let read = stream
+                    .set_read_timeout(Some(limit))
+                    .and_then(|()| stream.read(&mut bytes));
+                let is_late = |error: &io::Error| {
+                    matches!(
+                        error.kind(),
+                        io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted
+                    )
+                };
+                (!read.as_ref().is_err_and(is_late)).then_some(read)
+            };
+            let activity = || Activity::of(self.holder(self.listener)?);
+            let read = silence::ask(Wait::new(Some(HANG_MS), BUSY_MS), receive, activity);
+            match read
+                .ok_or_else(|| io::Error::new(io::ErrorKind::TimedOut, "it does not answer"))??
+            {
+                0 => return Ok(answer),
+                length => answer.extend_from_slice(&bytes[..length]),
+            }
+        }
     }
 
     pub(super) fn listen(&self) -> io::Result<UnixListener> {
@@ -163,9 +217,20 @@ impl Folder {
             .map(drop)
     }
 
-    fn file(&self, name: &str) -> PathBuf {
+    pub(super) fn file(&self, name: &str) -> PathBuf {
         format!("/proc/self/fd/{}/{name}", self.handle.as_raw_fd()).into()
     }
+}
+
+/// Waits for a request until the next tick.
+pub(super) fn accept<Request: DeserializeOwned>(
+    listener: &UnixListener,
+) -> Option<(UnixStream, Request)> {
+    SockRef::from(listener).set_read_timeout(Some(TICK)).ok()?;
+    let ((stream, _), mut line) = (listener.accept().ok()?, String::new());
+    stream.set_read_timeout(Some(TICK)).ok()?;
+    BufReader::new(&stream).read_line(&mut line).ok()?;
+    Some((stream, serde_json::from_str(&line).ok()?))
 }
 
 fn is_same_file(one: &Path, other: &Path) -> bool {

@@ -4,27 +4,27 @@
 //! that every operation takes. So it rests in maintenance and without the daemons, and never acts beside another operation or beside the
 //! agent of another release. Nothing is lost with it, because it saves what it knows as any operation does.
 //!
-//! The keeper replaces a resident process that has died or hangs, and the resident process does the same for the keeper. A process is
+//! The keeper replaces a resident process or a relay that has died or hangs, and the resident process does the same for the keeper. A process is
 //! killed before it is replaced, so it never wakes up again.
 
-mod folder;
-
-use self::folder::Folder;
-use super::{Driver, named_server, silence};
+use super::{
+    Driver,
+    folder::{Folder, KEEP, SERVE, START_S, TICK, accept},
+    named_server, relay, silence,
+};
 use crate::{
     call::{self, Call, Failure},
-    hang::{self, Activity},
+    hang,
     programs::{self, in_seconds},
 };
 use ocf_runner::OcfCode;
-use replication::hang::{Verdict, Wait};
+use replication::hang::Verdict;
 use rustix::process::{Signal, WaitOptions, getpid, kill_process_group, wait};
 use serde::{Deserialize, Serialize};
-use socket2::SockRef;
 use std::{
     fs::File,
-    io::{self, BufRead as _, BufReader, Read as _, Write as _},
-    os::unix::net::{UnixListener, UnixStream},
+    io::{self, Write as _},
+    os::unix::net::UnixStream,
     sync::{
         Mutex, PoisonError,
         mpsc::{self, RecvTimeoutError},
@@ -33,22 +33,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The actions by which an agent becomes the resident process, and its keeper.
-pub(super) const SERVE: &str = "resident";
-pub(super) const KEEP: &str = "keeper";
-
-/// How often each of the two processes looks after the other.
-const TICK: Duration = Duration::from_secs(1);
 /// During a look, the resident process shows so often that it is alive. A look whose monitor has gone has as long again to end.
 const BEAT: Duration = Duration::from_millis(100);
-/// After this time, a resident process that neither answers nor does anything hangs. One that is short of a processor has longer.
-const HANG_MS: u64 = 3_000;
-const BUSY_MS: u64 = 20_000;
-/// How long a new process may take to listen.
-const START_S: u64 = 6;
 /// How often one monitor replaces the resident process.
 const REPLACEMENTS: usize = 3;
-/// The processes end when no monitor has asked for so long, and no server runs.
+/// The processes end when no monitor has asked for so long, and neither a server nor a relay runs.
 const UNUSED: Duration = Duration::from_secs(60);
 
 /// An answer is what the look has logged, with any number of `ALIVE` in it, then `RESULT`, and then one byte with the result.
@@ -78,10 +67,10 @@ pub(super) fn monitor<D: Driver>(call: &Call, look: Look) -> Result<OcfCode, Fai
     if !call.is_recurring() || !is_copy || client::source::file_from_environment().is_some() {
         return look(call);
     }
-    let Ok(folder) = Folder::open::<D>(call) else {
+    let Ok(folder) = Folder::open::<D>(call, SERVE) else {
         let code = look(call)?;
         if code != OcfCode::NotRunning
-            && let Err(error) = Folder::create::<D>(call)
+            && let Err(error) = Folder::create::<D>(call, SERVE, KEEP)
         {
             eprintln!("cannot start the resident process: {error}");
         }
@@ -98,7 +87,7 @@ pub(super) fn monitor<D: Driver>(call: &Call, look: Look) -> Result<OcfCode, Fai
         };
         eprintln!("the resident process is replaced: {error}");
         end::<D>(call);
-        answer = Folder::create::<D>(call).and_then(|folder| {
+        answer = Folder::create::<D>(call, SERVE, KEEP).and_then(|folder| {
             programs::wait(in_seconds(START_S), || folder.connect().is_ok());
             ask(&folder, call)
         });
@@ -121,14 +110,14 @@ pub(super) fn monitor<D: Driver>(call: &Call, look: Look) -> Result<OcfCode, Fai
 
 /// Ends the resident process and its keeper.
 pub(super) fn end<D: Driver>(call: &Call) {
-    if let Ok(folder) = Folder::open::<D>(call) {
+    if let Ok(folder) = Folder::open::<D>(call, SERVE) {
         folder.remove();
     }
 }
 
 /// A resident process that was suspended during a look would keep every operation waiting for its lock.
 pub(super) fn kill_if_suspended<D: Driver>(call: &Call) {
-    if let Ok(folder) = Folder::open::<D>(call)
+    if let Ok(folder) = Folder::open::<D>(call, SERVE)
         && folder.holder(SERVE).is_some_and(hang::is_process_suspended)
     {
         folder.kill(SERVE);
@@ -146,30 +135,7 @@ fn ask(folder: &Folder, call: &Call) -> io::Result<OcfCode> {
 
 /// Sends a request, passes on what the resident process logs, and returns its result.
 fn exchange(folder: &Folder, request: &Request) -> io::Result<u8> {
-    let mut stream = folder.connect()?;
-    stream.write_all(format!("{}\n", serde_json::to_string(request)?).as_bytes())?;
-    let (mut bytes, mut answer) = ([0; 4_096], Vec::new());
-    loop {
-        let receive = |until: Instant| {
-            let limit = until.duration_since(Instant::now()).max(programs::MOMENT);
-            let read = stream
-                .set_read_timeout(Some(limit))
-                .and_then(|()| stream.read(&mut bytes));
-            let is_late = |error: &io::Error| {
-                matches!(
-                    error.kind(),
-                    io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted
-                )
-            };
-            (!read.as_ref().is_err_and(is_late)).then_some(read)
-        };
-        let activity = || Activity::of(folder.holder(SERVE)?);
-        let read = silence::ask(Wait::new(Some(HANG_MS), BUSY_MS), receive, activity);
-        match read.ok_or_else(|| io::Error::other("it does not answer"))?? {
-            0 => break,
-            length => answer.extend_from_slice(&bytes[..length]),
-        }
-    }
+    let answer = folder.exchange(request)?;
     let [logged @ .., RESULT, number] = &answer[..] else {
         return Err(io::Error::other("it has ended without an answer"));
     };
@@ -181,7 +147,7 @@ fn exchange(folder: &Folder, request: &Request) -> io::Result<u8> {
 
 /// The keeper.
 pub(super) fn keep<D: Driver>(call: &Call) -> Result<(), Failure> {
-    let folder = Folder::open::<D>(call).map_err(|error| error.to_string())?;
+    let folder = Folder::open::<D>(call, SERVE).map_err(|error| error.to_string())?;
     let lock = folder.lock(KEEP).map_err(|error| error.to_string())?;
     while folder.exists() && folder.has_installed_program() {
         if exchange(&folder, &Request::Ping).is_err() && folder.replace(SERVE).is_ok() {
@@ -189,6 +155,7 @@ pub(super) fn keep<D: Driver>(call: &Call) -> Result<(), Failure> {
                 !folder.exists() || folder.connect().is_ok()
             });
         }
+        relay::keep::<D>(call);
         thread::sleep(TICK);
         reap();
     }
@@ -203,7 +170,7 @@ pub(super) fn keep<D: Driver>(call: &Call) -> Result<(), Failure> {
 
 /// The resident process.
 pub(super) fn serve<D: Driver>(call: &Call, look: Look) -> Result<(), Failure> {
-    let folder = Folder::open::<D>(call).map_err(|error| error.to_string())?;
+    let folder = Folder::open::<D>(call, SERVE).map_err(|error| error.to_string())?;
     let _lock = folder.lock(SERVE).map_err(|error| error.to_string())?;
     let listener = folder.listen().map_err(|error| error.to_string())?;
     let (identity, mut used) = (folder.identity(), Instant::now());
@@ -230,21 +197,14 @@ pub(super) fn serve<D: Driver>(call: &Call, look: Look) -> Result<(), Failure> {
         }
         if let Ok(_idle) = LOOKING.try_lock() {
             reap();
-            if used.elapsed() >= UNUSED && !named_server(call).is_some_and(|it| it.is_alive()) {
+            let is_needed =
+                || relay::exists::<D>(call) || named_server(call).is_some_and(|it| it.is_alive());
+            if used.elapsed() >= UNUSED && !is_needed() {
                 folder.dissolve();
             }
         }
     }
     abandon_look()
-}
-
-/// Waits for a request until the next tick.
-fn accept(listener: &UnixListener) -> Option<(UnixStream, Request)> {
-    SockRef::from(listener).set_read_timeout(Some(TICK)).ok()?;
-    let ((stream, _), mut line) = (listener.accept().ok()?, String::new());
-    stream.set_read_timeout(Some(TICK)).ok()?;
-    BufReader::new(&stream).read_line(&mut line).ok()?;
-    Some((stream, serde_json::from_str(&line).ok()?))
 }
 
 /// Looks at the copy for a monitor. A monitor that is cancelled takes its look with it, as if it had done the work itself.

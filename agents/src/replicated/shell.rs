@@ -1,6 +1,6 @@
 //! Reads and writes the cluster for a driver: the record, the promotion score and the report.
 
-use super::{Driver, READABLE, READERS, RECORD, Remarks, readers};
+use super::{Driver, READABLE, READERS, RECORD, Remarks, comparison, readers, ways};
 use crate::{call::Call, cluster::Cluster, programs::MOMENT};
 use protocol::copies::{Advice, Report, State};
 use replication::{Record, Score, Step, new_copy::Obstacle, record};
@@ -96,6 +96,8 @@ pub(crate) trait Shell: Driver {
         mut hints: Self::Hints,
     ) -> Result<(), String> {
         let remarks = self.complete_report(score, &mut report, &mut hints)?;
+        ways::complete_report(self, &mut report)?;
+        comparison::complete_report(self, &mut report)?;
         let has_readers =
             self.call().parameter(READERS).and_then(cib::value::boolean) == Some(true);
         let readable = readers::score(&report, remarks.is_current)

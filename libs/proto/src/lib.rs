@@ -45,4 +45,4 @@ pub const PROTOCOL_VERSION: u32 = 1;
 
 /// Feature level of this program (see `Hello.feature_level`). The cluster uses the highest level that
 /// every member supports.
-pub const FEATURE_LEVEL: u32 = 7;
+pub const FEATURE_LEVEL: u32 = 8;

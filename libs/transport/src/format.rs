@@ -17,7 +17,7 @@ pub const LATEST: u32 = proto::FEATURE_LEVEL;
 
 /// For each format after the first, the major and minor version of the first release that reads it.
 const FIRST_READERS: [(u32, u32); LATEST as usize - 1] =
-    [(0, 1), (0, 2), (0, 4), (0, 5), (0, 6), (0, 7)];
+    [(0, 1), (0, 2), (0, 4), (0, 5), (0, 6), (0, 7), (0, 8)];
 
 const FILE: &str = "format";
 

@@ -106,6 +106,16 @@ fn tell(services: &[Service], alone: Option<&str>, report: &Report) {
         for copy in &service.copies {
             report.line(&format!("{:width$}  {copy}", ""));
         }
+        for copy in &service.copies {
+            if let Some(at_s) = copy.report.equal_at_s {
+                let ago = time::lasting((time::now_s() - at_s).max(0).unsigned_abs() * 1_000);
+                let text = format!(
+                    "The data on {} was last found equal to the primary's {ago} ago.",
+                    copy.node
+                );
+                report.line(&format!("{:width$}  {text}", ""));
+            }
+        }
         for failure in &service.failures {
             report.line(&format!("{:width$}  {failure}", ""));
         }
