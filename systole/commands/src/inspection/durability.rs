@@ -1,6 +1,6 @@
 //! Judges a server's own settings: with which of them does a killed process, a second failure or a blackout lose acknowledged writes?
 //!
-//! What only risks data is a warning, because a user may prefer speed. Nothing here reads a file or runs a program.
+//! Such a setting refuses the service. Nothing here reads a file or runs a program.
 
 use super::inventory::Remark;
 use cib::Element;
@@ -10,6 +10,14 @@ pub(crate) fn warning(what: impl Into<String>, next: impl Into<String>) -> Remar
         fails: false,
         what: what.into(),
         next: next.into(),
+    }
+}
+
+/// A setting that loses acknowledged writes, in a server that the cluster does not configure.
+fn loss(what: impl Into<String>, next: impl Into<String>) -> Remark {
+    Remark {
+        fails: true,
+        ..warning(what, next)
     }
 }
 
@@ -33,14 +41,14 @@ pub(super) fn drbd(resource: &str, dump: &str) -> Result<Vec<Remark>, String> {
     };
     let mut found = Vec::new();
     if let Some(protocol @ ("A" | "B")) = option("protocol") {
-        found.push(warning(
+        found.push(loss(
             format!("the DRBD resource {resource} has protocol {protocol}, so a failover can lose the last writes"),
             "set 'protocol C'",
         ));
     }
     let is_fenced = option("fencing").is_some_and(|policy| policy != "dont-care");
     if !is_fenced || option("fence-peer").is_none() {
-        found.push(warning(
+        found.push(loss(
             format!(
                 "the DRBD resource {resource} does not fence its peer, so after a second failure the node with old data can become the primary"
             ),
@@ -66,7 +74,7 @@ pub(super) fn exports(text: &str) -> Vec<Remark> {
     lines
         .filter(|(_, clients)| is_async(clients))
         .map(|(path, _)| {
-            warning(
+            loss(
                 format!("{path} is exported with 'async', so the loss of its node loses writes that clients have committed"),
                 "export it with 'sync'",
             )
@@ -87,7 +95,7 @@ pub(super) fn virtual_disk(disk: &Element) -> Option<Remark> {
         .child("target")
         .and_then(|target| target.attr("dev"))
         .unwrap_or("of the machine");
-    Some(warning(
+    Some(loss(
         format!(
             "the disk {name} has cache='unsafe', so the loss of its node loses writes that the guest has flushed"
         ),
@@ -102,6 +110,7 @@ mod tests {
     fn said(remarks: impl IntoIterator<Item = Remark>) -> String {
         remarks
             .into_iter()
+            .filter(|remark| remark.fails)
             .map(|remark| remark.what + "\n")
             .collect()
     }
