@@ -197,3 +197,92 @@ fn watch<S: Sensor>(order: &Order<S::Access>, shared: &Mutex<Shared>) {
         });
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::programs::{self, in_seconds};
+    use nix::sched::{CloneFlags, unshare};
+    use std::{
+        io::{ErrorKind, Read as _, Write as _},
+        net::{TcpListener, TcpStream},
+        process::Command,
+    };
+
+    static SAMPLE: Mutex<Sample> = Mutex::new(Sample {
+        committed: 0,
+        confirmed: Some(0),
+    });
+
+    struct Scripted;
+
+    impl Sensor for Scripted {
+        type Access = ();
+
+        fn open((): &()) -> Result<Self, String> {
+            Ok(Self)
+        }
+
+        fn sample(&mut self) -> Result<Sample, String> {
+            Ok(*locked(&SAMPLE))
+        }
+    }
+
+    /// Sends one byte, and returns the client's end of the connection.
+    fn answer((mut server, client): (TcpStream, TcpStream)) -> TcpStream {
+        server.write_all(b"k").unwrap();
+        client
+    }
+
+    fn read(client: &mut TcpStream, limit_ms: u64) -> Result<usize, ErrorKind> {
+        let limit = Duration::from_millis(limit_ms);
+        client.set_read_timeout(Some(limit)).unwrap();
+        client.read(&mut [0]).map_err(|error| error.kind())
+    }
+
+    #[test]
+    fn a_held_answer_arrives_after_the_confirmation_and_never_after_a_demotion() {
+        // Only this thread and those that it starts enter the new namespace.
+        let up = || {
+            Command::new("ip")
+                .args(["link", "set", "lo", "up"])
+                .status()
+        };
+        let hold = Hold::of(5432);
+        if unshare(CloneFlags::CLONE_NEWNET).is_err() || up().is_err() || hold.is_on().is_err() {
+            return println!("skipped: the guard: needs root, ip and nftables");
+        }
+        let listener = TcpListener::bind("0.0.0.0:5432").unwrap();
+        let connect = |host| {
+            let client = TcpStream::connect((host, 5432)).unwrap();
+            (listener.accept().unwrap().0, client)
+        };
+        let [replica, first, second] = ["127.0.0.1", "127.0.0.100", "127.0.0.100"].map(connect);
+        let mut guard = Guard::<Scripted>::new(&Call::from_environment());
+        guard.obey(Some(&Order {
+            access: (),
+            port: 5432,
+            served: vec![[127, 0, 0, 100].into()],
+            spared: vec!["127.0.0.1".to_owned(), "::1".to_owned()],
+        }));
+        let commit = || {
+            locked(&SAMPLE).committed += 1;
+            assert!(programs::wait(in_seconds(30), || hold.is_on().unwrap()));
+        };
+
+        commit();
+        let mut client = answer(first);
+        assert_eq!(read(&mut answer(replica), 30_000), Ok(1));
+        assert_eq!(read(&mut client, 300), Err(ErrorKind::WouldBlock));
+        locked(&SAMPLE).confirmed = Some(1);
+        assert_eq!(read(&mut client, 30_000), Ok(1));
+
+        commit();
+        let mut client = answer(second);
+        guard.obey(None);
+        assert!(!hold.is_on().unwrap());
+        // The client learns of the end when it next sends something.
+        let _ = client.write_all(b"?");
+        assert_ne!(read(&mut client, 30_000), Ok(1));
+    }
+}

@@ -15,6 +15,7 @@ mod redis_durability;
 mod redis_upgrade;
 mod redis_waits;
 mod resident;
+mod tunnel;
 
 use crate::checks::assert_noticed;
 use std::{ops::RangeInclusive, path::Path, time::Duration};
