@@ -257,7 +257,7 @@ mod tests {
             let client = TcpStream::connect((host, 5432)).unwrap();
             (listener.accept().unwrap().0, client)
         };
-        let [replica, first, second] = ["127.0.0.1", "127.0.0.100", "127.0.0.100"].map(connect);
+        let [replica, first] = ["127.0.0.1", "127.0.0.100"].map(connect);
         let mut guard = Guard::<Scripted>::new(&Call::from_environment());
         guard.obey(Some(&Order {
             access: (),
@@ -278,7 +278,8 @@ mod tests {
         assert_eq!(read(&mut client, 30_000), Ok(1));
 
         commit();
-        let mut client = answer(second);
+        // A client that cancels a statement opens a new connection during the hold.
+        let mut client = answer(connect("127.0.0.100"));
         guard.obey(None);
         assert!(!hold.is_on().unwrap());
         // The client learns of the end when it next sends something.

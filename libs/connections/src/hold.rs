@@ -4,6 +4,7 @@
 //!
 //! ```text
 //! output: tcp sport 5432 tcp flags rst accept
+//!         tcp sport 5432 tcp doff 8 ip length 52 accept
 //!         tcp sport 5432 ip saddr 192.0.2.100 drop
 //!         tcp sport 5432 ip daddr 192.0.2.2 accept
 //!         tcp sport 5432 drop
@@ -76,6 +77,7 @@ impl Hold {
             table.chain(CHAIN, "filter", LOCAL_OUT, -400),
             rule(is_reset(), NF_ACCEPT),
         ];
+        requests.extend(without_data().map(|it| rule(it, NF_ACCEPT)));
         requests.extend(served.iter().map(|it| rule(has_address(*it, 0), NF_DROP)));
         requests.extend(spared.iter().map(|it| rule(has_address(*it, 1), NF_ACCEPT)));
         requests.push(rule(Vec::new(), NF_DROP));
@@ -122,6 +124,28 @@ fn has_address(address: IpAddr, end: u32) -> Vec<Vec<u8>> {
         compare(NFT_CMP_EQ, &octets(address)),
     ];
     [is_of_family(netlink::family(address)), own].concat()
+}
+
+/// Matches the segments that carry no data, for each family and each length of the TCP header. A client of PostgreSQL cancels a
+/// statement through a new connection, and would hang if that were neither opened nor closed.
+fn without_data() -> impl Iterator<Item = Vec<Vec<u8>>> {
+    // The length in the header of IPv4 includes that header.
+    let families = [
+        (IpAddr::from([0; 4]), 2, 20),
+        (IpAddr::from([0_u8; 16]), 4, 0),
+    ];
+    families.into_iter().flat_map(|(any, offset, own_bytes)| {
+        (5..=15_u8).map(move |words| {
+            let length: u16 = own_bytes + 4 * u16::from(words);
+            let own = vec![
+                load(NFT_REG32_00, NFT_PAYLOAD_TRANSPORT_HEADER, 12, 1),
+                compare(NFT_CMP_EQ, &[words << 4]),
+                load(NFT_REG32_00, NFT_PAYLOAD_NETWORK_HEADER, offset, 2),
+                compare(NFT_CMP_EQ, &length.to_be_bytes()),
+            ];
+            [is_of_family(netlink::family(any)), own].concat()
+        })
+    })
 }
 
 fn is_reset() -> Vec<Vec<u8>> {
