@@ -114,7 +114,7 @@ fn monitor<D: Driver>(call: &Call) -> Result<OcfCode, Failure> {
     let look = |driver: &mut D| {
         if !call.is_recurring() {
             // A clean-up ends with a probe.
-            comparison::forget::<D>(call);
+            comparison::note_cleanup::<D>(call);
         }
         let code = driver.monitor()?;
         match code {
@@ -155,8 +155,10 @@ fn promote<D: Driver>(driver: &mut D) -> Result<(), Failure> {
             .set_score(&me, Some(&Score::Never.to_string()))?;
         return Err(format!("{me} is a remote node, which cannot record a promotion").into());
     }
+    comparison::cancel::<D>(driver.call());
+    driver.promote()?;
     comparison::forget::<D>(driver.call());
-    driver.promote()
+    Ok(())
 }
 
 /// Has the daemon run the monitor as soon as the server ends, and keeps the resident process for as long as the server runs.

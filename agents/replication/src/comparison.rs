@@ -96,7 +96,7 @@ impl Round {
     }
 }
 
-/// What the rounds on a node have found. A clean-up by a person resets it to its default.
+/// What the rounds on a node have found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rounds {
@@ -146,6 +146,14 @@ impl Rounds {
         let replaced = self.replaced + u32::from(self.difference.is_some());
         *self = Self {
             replaced,
+            ..Self::default()
+        };
+    }
+
+    /// Notes that a person has cleaned up. The next round begins soon. A copy that differs still does, and is replaced once more.
+    pub fn note_cleanup(&mut self) {
+        *self = Self {
+            difference: self.difference.take(),
             ..Self::default()
         };
     }
@@ -233,6 +241,8 @@ mod tests {
             rounds.difference().unwrap().is_incurable
         });
         assert_eq!(incurable, [false, false, false, true]);
+        rounds.note_cleanup();
+        assert!(rounds.difference().is_some_and(|it| !it.is_incurable));
     }
 
     #[test]

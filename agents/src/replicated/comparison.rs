@@ -95,7 +95,12 @@ pub(crate) fn note_new_copy<D: Driver>(call: &Call) {
     change::<D, _>(call, |it| it.rounds.note_new_copy());
 }
 
-/// Forgets what the rounds have found, so that the next one begins soon.
+pub(super) fn note_cleanup<D: Driver>(call: &Call) {
+    cancel::<D>(call);
+    change::<D, _>(call, |it| it.rounds.note_cleanup());
+}
+
+/// Forgets what the rounds have found, because this copy has become the one that the others must equal.
 pub(super) fn forget<D: Driver>(call: &Call) {
     cancel::<D>(call);
     change::<D, _>(call, |it| *it = Progress::default());

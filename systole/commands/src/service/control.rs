@@ -11,11 +11,18 @@ use crate::{
     report::Report,
     slow_stops,
 };
-use cib::{Element, options::resource::TARGET_ROLE};
+use cib::{
+    Element,
+    agents::{Agent, Capability},
+    options::resource::TARGET_ROLE,
+};
 use clap::Args;
 use client::{Failure, exit, nodes, source::Source, time, values};
 use dashboard::commands::Command;
-use diagnosis::{copies::Copy, drill::Placement};
+use diagnosis::{
+    copies::{self, Copy},
+    drill::Placement,
+};
 use scheduler::view::View;
 use serde_json::json;
 
@@ -270,13 +277,20 @@ impl Cleanup {
             .iter()
             .map(|id| tool("--cleanup", id).with("node", node));
         let after = self.without_failures(&document, subject.as_ref());
-        // Our agent for PostgreSQL forgets its problems at a probe, and without a failure a clean-up causes none.
+        // Our agents forget the problems of a copy at a probe, and without a failure a clean-up causes none.
         let is_meant = |it: &Copy| {
             (subject.is_none() || ids.contains(&it.resource)) && ["", &it.node].contains(&node)
         };
-        let tops = config::section(&document, "resources").filter_map(Element::id);
-        let copies = tops.flat_map(|id| in_place::copies_of(&document, id).unwrap_or_default());
-        let troubled = copies.filter(|it| it.report.problem.is_some() && is_meant(it));
+        let is_ours = |it: &Copy| {
+            let mut parts = document
+                .find_id(&it.resource)
+                .into_iter()
+                .flat_map(Element::children);
+            parts.any(|part| Agent::named(&config::agent(part)).has(Capability::ReportsCopies))
+        };
+        let copies = copies::all(&document, &View::of(&document, time::now_s())).into_iter();
+        let troubled =
+            copies.filter(|it| it.report.problem.is_some() && is_meant(it) && is_ours(it));
         let steps =
             steps.chain(troubled.map(|it| tool("--refresh", &it.resource).with("node", &it.node)));
         let order = Order::between(&source, &document, Some(after))
