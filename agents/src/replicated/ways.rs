@@ -354,7 +354,8 @@ fn within<T: Send + 'static>(
     receiver.recv_timeout(limit).ok()
 }
 
-fn exit_port(call: &Call, server_port: u16) -> u16 {
+/// The port that a firewall must leave open for the tunnel to a server with this port.
+pub(crate) fn exit_port(call: &Call, server_port: u16) -> u16 {
     let given = call.parameter(PORT).and_then(|it| it.parse().ok());
     given
         .or(server_port.checked_add(PORT_DISTANCE))
