@@ -46,6 +46,11 @@ pub(crate) trait Content: Sized {
         primary: &mut Primary<Self>,
     ) -> Result<(Finding, Option<Self::Cursor>), String>;
 
+    /// How long [`Self::compare`] has only waited for the replica since this was last asked. That is no work, so no rest follows it.
+    fn take_waited_ms(&mut self) -> u64 {
+        0
+    }
+
     /// On the primary's node. It must fail if the server is no primary. The replica's node may go silent after any answer, so
     /// whatever an answer leaves open in the server must end by itself.
     fn answer(&mut self, question: Self::Question) -> Result<Self::Answer, String>;
@@ -197,7 +202,8 @@ fn lead_round<D: Driver>(call: &Call) -> Result<Outcome, String> {
     loop {
         let began_ms = now_ms();
         let (finding, next) = content.compare(&cursor, &mut primary)?;
-        let pause_ms = match (round.note(finding, now_ms() - began_ms), next) {
+        let worked_ms = (now_ms() - began_ms).saturating_sub(content.take_waited_ms());
+        let pause_ms = match (round.note(finding, worked_ms), next) {
             (Next::Differ(what), _) => return Ok(Outcome::Different(what)),
             (Next::Advance(_), None) => return Ok(round.end()),
             (Next::Advance(ms), Some(next)) => {
