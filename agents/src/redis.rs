@@ -1,6 +1,8 @@
 //! The agent `ocf:systole:redis`: one primary of Redis or Valkey, and replicas that follow it.
 //!
-//! Redis acknowledges a write before any replica has it, so this is a driver for the engine's rules in [`replication::asynchronous`].
+//! Redis acknowledges a write before any replica has it. So the relay holds its answers back, and the primary keeps the record by the
+//! engine's rules in [`replication::wait_all`]. A cache has no relay in its path, and keeps it by those in [`replication::asynchronous`].
+//! Both choose a successor by the latter, because a server that restarts does not know its offset.
 //! A replica replaces its data with that of whichever instance is promoted. So a server always starts as a replica of nobody, and one
 //! that has lost its data cannot pass that on.
 //!
@@ -9,8 +11,11 @@
 mod access;
 mod adoption;
 mod aside;
+mod barrier;
+mod bind;
 pub(crate) mod client;
 mod config;
+mod content;
 mod files;
 mod includes;
 pub(crate) mod info;
@@ -18,15 +23,22 @@ mod instance;
 mod ledger;
 mod log;
 mod neighbours;
+mod new_copy;
 mod persistence;
 mod primary;
+mod proxy;
+mod relay;
 mod replica;
 mod rules;
+mod run_files;
 mod sentinel;
 mod server;
 pub(crate) mod settings;
 mod silence;
 mod state;
+mod synchronous;
+#[cfg(test)]
+mod test_server;
 mod ways;
 
 pub use self::{

@@ -157,14 +157,12 @@ impl Instance {
             self.state.is_adopted = false;
         }
         let ids = self.call.parameter(ADOPTS);
-        let outside = self.client.as_configured(&self.settings);
         if let Some(ids) = ids.filter(|_| self.state.process.is_none()) {
+            let outside = self.client.as_configured(&self.settings);
             let info = outside.info(in_seconds(5));
             let is_named = |id: &str| ids.split(' ').any(|it| it == id);
             self.state.is_adopted = info.is_ok_and(|it| is_named(&it.run_id));
         }
-        if self.state.is_adopted {
-            self.client = outside;
-        }
+        self.client = Client::of_server(&self.call, &self.settings, &self.state);
     }
 }

@@ -55,16 +55,9 @@ impl Instance {
             Some(_) if past.record.is_none() && self.is_on_remote_node()? => Surplus::LastWrites,
             Some(surplus) => surplus,
         };
-        let is_live = self.is_live(info);
-        let is_in_log = self.has_whole_log(info) && (is_live || self.has_loaded_log());
-        let id = &self.call.id;
+        let (id, is_in_log) = (&self.call.id, self.has_data_in_log(info));
         match surplus {
-            Surplus::Unknown => {
-                if is_live && !is_in_log {
-                    self.client.run(&[&["save"]], self.call.after_percent(70))?;
-                }
-                self.with_files(|it| it.set_aside(id, &it.data_files(is_in_log), ""))?;
-            }
+            Surplus::Unknown => self.set_data_aside(info)?,
             Surplus::LastWrites => {
                 let kept = self.with_files(|it| keep_last(it, id, &it.data_files(is_in_log)));
                 kept.unwrap_or_else(|text| eprintln!("cannot keep the old data in {text}"));
@@ -75,6 +68,19 @@ impl Instance {
             ..note
         });
         Ok(())
+    }
+
+    /// Keeps all data that the server has, until a person deletes it.
+    pub(super) fn set_data_aside(&self, info: &Info) -> Result<(), String> {
+        let (id, is_in_log) = (&self.call.id, self.has_data_in_log(info));
+        if self.is_live(info) && !is_in_log {
+            self.client.run(&[&["save"]], self.call.after_percent(70))?;
+        }
+        self.with_files(|it| it.set_aside(id, &it.data_files(is_in_log), ""))
+    }
+
+    fn has_data_in_log(&self, info: &Info) -> bool {
+        self.has_whole_log(info) && (self.is_live(info) || self.has_loaded_log())
     }
 
     /// Notes that the copy has the data of this record's primary.

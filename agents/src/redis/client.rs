@@ -1,14 +1,18 @@
 //! Asks a server of Redis.
 
 use super::{
+    barrier::{Access, Place},
     config::{Config, Login},
     info::Info,
+    run_files,
+    server::NOWHERE,
     settings::{Settings, USUAL_PORT},
+    state::State,
 };
-use crate::programs::in_seconds;
+use crate::{call::Call, listening, programs::in_seconds};
 use ::redis::{
     Cmd, Connection, ConnectionAddr, FromRedisValue, IntoConnectionInfo as _, RedisConnectionInfo,
-    RedisError, Value,
+    RedisError, ToRedisArgs, Value,
 };
 use std::{
     cell::RefCell,
@@ -42,6 +46,12 @@ type Answer = Result<(Value, Login), Trouble>;
 
 /// A question whose answer may never come.
 pub(super) struct Question(Receiver<Answer>);
+
+/// A connection that stays open. Only a worker has one, because it waits for as long as the server takes.
+pub(super) struct Session {
+    connection: Connection,
+    config: Config,
+}
 
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
@@ -85,6 +95,52 @@ impl Client {
             config: settings.directives.clone(),
             logins: logins.into(),
         }
+    }
+
+    /// A client of the server that this state describes.
+    pub(super) fn of_server(call: &Call, settings: &Settings, state: &State) -> Self {
+        let mut client = Self::of(settings, state.login.clone());
+        if state.is_adopted {
+            client = client.as_configured(settings);
+            // The first address of its file may now be the relay's.
+            if let (ConnectionAddr::Tcp(host, port), Some(bind)) = (&mut client.place, &state.bind)
+                && !host.starts_with("127.")
+                && listening::bound(*port).is_some_and(|it| it.contains(&bind.mark().into()))
+            {
+                *host = bind.mark().to_string();
+            }
+        } else if let Some(socket) = run_files::own_socket(call, state) {
+            client.place = ConnectionAddr::Unix(socket);
+        }
+        client
+    }
+
+    /// What the relay needs to ask the same server.
+    pub(super) fn access(&self) -> Option<Access> {
+        let name = |usual: &str| self.config.command(usual).unwrap_or(usual.to_owned());
+        Some(Access {
+            place: match &self.place {
+                ConnectionAddr::Unix(path) => Place::Socket(path.clone()),
+                ConnectionAddr::Tcp(host, port) => Place::Tcp(host.clone(), *port),
+                _ => return None,
+            },
+            logins: self.logins.borrow().clone(),
+            role: name("role"),
+            wait: name("wait"),
+            publish: name("spublish"),
+        })
+    }
+
+    /// Connects with the first login that may read the keys.
+    pub(super) fn session(&self) -> Result<Session, Trouble> {
+        self.run(&[&["scan", "0", "count", "1"]], in_seconds(10))?;
+        let mut connection = server_at(self.place.clone())?.get_connection()?;
+        let login = self.login().unwrap_or_default();
+        log_in(&mut connection, &login, &named(&self.config, "info"))?;
+        Ok(Session {
+            connection,
+            config: self.config.clone(),
+        })
     }
 
     /// A client of another copy, which is taken to have the same logins.
@@ -175,6 +231,13 @@ impl Client {
         self.run(&[&[self.follow_command(), host, port]], until)
     }
 
+    /// Has a replica follow nobody, with a new replication id. It takes no write in between.
+    pub(super) fn begin_history(&self) -> Result<(), Trouble> {
+        let follow = self.follow_command();
+        let (lead, rest) = ([follow, "no", "one"], [follow, NOWHERE[0], NOWHERE[1]]);
+        self.run(&[&["multi"], &lead, &rest, &["exec"]], in_seconds(2))
+    }
+
     fn follow_command(&self) -> &'static str {
         let older = self.config.command("slaveof");
         older.map_or("replicaof", |_| "slaveof")
@@ -198,8 +261,7 @@ impl Client {
     pub(super) fn begin(&self, commands: &[&[&str]]) -> Question {
         let command = |words: &[&str]| {
             let (name, rest) = words.split_first().unwrap_or((&"", &[]));
-            let name = self.config.command(name).unwrap_or((*name).to_owned());
-            let mut command = ::redis::cmd(&name);
+            let mut command = named(&self.config, name);
             command.arg(rest);
             command
         };
@@ -209,11 +271,7 @@ impl Client {
         );
         let (place, logins) = (self.place.clone(), self.logins.borrow().clone());
         let (sender, receiver) = mpsc::channel();
-        let ask = move || -> Answer {
-            let plain = RedisConnectionInfo::default().set_skip_set_lib_name();
-            let place = place.into_connection_info()?.set_redis_settings(plain);
-            as_first_allowed(&::redis::Client::open(place)?, logins, &info, &commands)
-        };
+        let ask = move || as_first_allowed(&server_at(place)?, logins, &info, &commands);
         // Without a thread, the sender is dropped, and the question counts as refused.
         let _ = thread::Builder::new().spawn(move || sender.send(ask()));
         Question(receiver)
@@ -233,6 +291,51 @@ impl Client {
         self.prefer(login);
         Ok(value)
     }
+}
+
+impl Session {
+    /// A command by the name that it has on this server.
+    pub(super) fn command(&self, name: &str) -> Cmd {
+        named(&self.config, name)
+    }
+
+    pub(super) fn ask<T: FromRedisValue>(
+        &mut self,
+        name: &str,
+        arguments: &[impl ToRedisArgs],
+    ) -> Result<T, Trouble> {
+        let mut command = self.command(name);
+        arguments.iter().for_each(|it| _ = command.arg(it));
+        Ok(command.query(&mut self.connection)?)
+    }
+
+    /// Sends the commands at once. A key of the wrong type gives an answer like any other, but a denial is an error.
+    pub(super) fn ask_all(&mut self, commands: Vec<Cmd>) -> Result<Vec<Value>, Trouble> {
+        if commands.is_empty() {
+            return Ok(Vec::new());
+        }
+        let packed = Vec::from_iter(commands.iter().flat_map(Cmd::get_packed_command));
+        let answers = ::redis::ConnectionLike::req_packed_commands(
+            &mut self.connection,
+            &packed,
+            0,
+            commands.len(),
+        )?;
+        let refusal = answers.iter().find_map(|it| match it {
+            Value::ServerError(error) if error.code() != "WRONGTYPE" => Some(error.to_string()),
+            _ => None,
+        });
+        refusal.map_or(Ok(answers), |text| Err(Trouble::Refused(text)))
+    }
+}
+
+fn named(config: &Config, name: &str) -> Cmd {
+    ::redis::cmd(&config.command(name).unwrap_or(name.to_owned()))
+}
+
+fn server_at(place: ConnectionAddr) -> Result<::redis::Client, RedisError> {
+    let plain = RedisConnectionInfo::default().set_skip_set_lib_name();
+    ::redis::Client::open(place.into_connection_info()?.set_redis_settings(plain))
 }
 
 /// Runs `INFO` and the commands with the first login that may run them all. Returns that with the last answer.

@@ -112,6 +112,18 @@ impl Config {
         Some(self.all(name).last()?.first()?)
     }
 
+    /// The same for a directive that has several names.
+    pub(super) fn value_of_any(&self, names: &[&str]) -> Option<&str> {
+        let is_meant = |name: &String| names.iter().any(|it| name.eq_ignore_ascii_case(it));
+        let mut lines = self.lines.iter();
+        Some(lines.rfind(|it| it.first().is_some_and(is_meant))?.get(1)?)
+    }
+
+    /// All arguments of the last directive with this name.
+    pub(super) fn values<'c>(&'c self, name: &'c str) -> Option<&'c [String]> {
+        self.all(name).last()
+    }
+
     pub(super) fn is_on(&self, name: &str) -> bool {
         self.value(name)
             .is_some_and(|it| it.eq_ignore_ascii_case("yes"))
@@ -189,7 +201,7 @@ pub(super) fn admits_everybody<'r>(rules: impl Iterator<Item = &'r str>) -> bool
 }
 
 /// Splits a line into words. Returns `None` for a comment, and for a line whose quotes do not end.
-fn words(line: &str) -> Option<Vec<String>> {
+pub(super) fn words(line: &str) -> Option<Vec<String>> {
     let line = line.trim_start_matches('\u{feff}').trim_ascii();
     let (mut all, mut rest) = (Vec::new(), line.bytes().peekable());
     while rest.peek().is_some() && !line.starts_with('#') {

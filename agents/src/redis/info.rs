@@ -1,6 +1,7 @@
 //! Reads what a Redis server answers to `INFO`.
 
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The `slave_repl_offset` of a replica that cannot ask for a partial synchronization.
 const NO_OFFSET: u64 = 1;
@@ -19,6 +20,8 @@ pub(crate) struct Info {
     pub(crate) is_syncing: bool,
     pub(crate) is_loading: bool,
     pub(crate) has_keys: bool,
+    /// How many keys each database has that is not empty.
+    pub(crate) keys: BTreeMap<u32, u64>,
     /// At least one client has subscribed to a Pub/Sub channel on this server. If none has, no Sentinel is connected.
     pub(crate) has_channels: bool,
     /// A replica has no keys, and no offset from which it could continue. It has never had data, or has dropped it for a full
@@ -96,7 +99,11 @@ impl Info {
         // Without a link so far, it is -1. Before version 6.2, it is the time since the epoch then.
         let unlinked_s = number("master_link_down_since_seconds");
         let age_s = number("uptime_in_seconds").unwrap_or(0) + 1;
-        let has_keys = pairs().any(|(name, it)| name.starts_with("db") && it.starts_with("keys="));
+        let keys = BTreeMap::from_iter(pairs().filter_map(|(name, it)| {
+            let count = it.strip_prefix("keys=")?.split(',').next()?;
+            Some((name.strip_prefix("db")?.parse().ok()?, count.parse().ok()?))
+        }));
+        let has_keys = !keys.is_empty();
         let offset = number("master_repl_offset").unwrap_or(0);
         // This alone proves no loss: before version 7, a replica forgets the offset long before it drops its keys.
         let has_no_offset = number("slave_repl_offset") == Some(NO_OFFSET) && offset != NO_OFFSET;
@@ -108,6 +115,7 @@ impl Info {
             unlinked_s: unlinked_s.filter(|s| *s <= age_s),
             is_loading: field("loading") == Some("1"),
             has_keys,
+            keys,
             has_channels: number("pubsub_channels") > Some(0),
             is_blank: has_no_offset && !has_keys,
             is_logging: field("aof_enabled") == Some("1")

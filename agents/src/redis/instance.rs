@@ -5,10 +5,12 @@ use replication::{Nodes, Record, Score};
 
 use super::{
     client::{Client, LOGIN_REMEDY, NO_LOGIN, Trouble},
+    content::Keys,
     info::Info,
     ledger::{self, Note},
     log::MISSED_LOG,
     neighbours,
+    proxy::{Proxy, Status},
     replica::Occasion,
     rules::Hints,
     sentinel,
@@ -21,8 +23,8 @@ use crate::{
     cluster::Cluster,
     hang::Activity,
     programs::{self, in_seconds},
-    replicated::{self, Driver, Remarks, Shell as _, log, silence},
-    scratch::Locked,
+    replicated::{self, Driver, Remarks, Shell as _, log, relay, silence, ways::Endpoint},
+    scratch::{Locked, now_ms},
 };
 use ocf_runner::OcfCode;
 use protocol::copies::{self, Advice, Report};
@@ -46,6 +48,9 @@ pub(crate) struct Instance {
     pub(super) hang_timeout: Duration,
     pub(super) cluster: Option<Cluster>,
     pub(super) ways: BTreeMap<String, Way>,
+    /// The copy has a relay, and this is what that has last said in this operation.
+    pub(super) has_relay: bool,
+    pub(super) relay: Result<Status, String>,
     /// What the server was doing before a question that it has not answered in this operation, and for how many milliseconds.
     pub(super) unanswered: Option<(Option<Activity>, u64)>,
     /// The other resource whose server answers in place of this one's. That server must not be touched.
@@ -55,10 +60,11 @@ pub(crate) struct Instance {
 impl Driver for Instance {
     type State = State;
     type Hints = Hints;
-    type Duty = replicated::unwritten::Unwritten;
-    type Content = replicated::unwritten::Unwritten;
+    type Duty = Proxy;
+    type Content = Keys;
 
     const ENTRANCE: (&str, u16) = ("redis_t", 16379);
+    /// A cache is not, and neither is a server that is not behind the relay yet.
     const IS_SYNCHRONOUS: bool = false;
     /// The copies of a new service compare their data, with a stand-in for the record.
     const NEEDS_RECORD: bool = false;
@@ -82,12 +88,17 @@ impl Driver for Instance {
         self.state.process
     }
 
-    fn endpoint(&mut self) -> Option<replicated::ways::Endpoint> {
-        None
+    fn endpoint(&mut self) -> Option<Endpoint> {
+        let owner = self.settings.owner.as_ref().ok();
+        Some(Endpoint {
+            port: self.settings.port,
+            other_ports: Vec::new(),
+            uid: owner.filter(|_| self.has_relay)?.uid,
+        })
     }
 
-    fn direct_way(&mut self, _: &str) -> Option<replicated::ways::Way> {
-        None
+    fn direct_way(&mut self, node: &str) -> Option<replicated::ways::Way> {
+        self.hosts_of(node)
     }
 
     fn validate(call: &Call) -> Result<(), Failure> {
@@ -100,6 +111,8 @@ impl Driver for Instance {
         if self.process().is_none() {
             self.check_node(false)?;
             self.close_log();
+            self.mend_file();
+            self.settings = Settings::of_call(&self.call);
             *self.state = State::default();
             self.client = Client::of(&self.settings, None);
             self.choose_files()?;
@@ -177,6 +190,7 @@ impl Driver for Instance {
         match self.call.notification() {
             _ if self.state.silence.is_some() || self.occupant.is_some() => Ok(()),
             ("pre", "promote") => self.prepare_promotion(),
+            ("pre", "stop") => self.prepare_stop(),
             ("post", "promote") => self.tend(Occasion::AfterPromotion),
             ("post", "start") => self.tend(Occasion::AfterStart),
             ("post", "stop" | "demote") => self.tend(Occasion::AfterLoss),
@@ -204,15 +218,17 @@ impl Driver for Instance {
         Ok(self.note().and_then(|it| it.record.parse().ok()))
     }
 
-    fn await_replicas(&mut self, _: &Nodes) -> Result<(), String> {
-        Err("Redis cannot make a write wait for a replica".to_owned())
+    fn await_replicas(&mut self, replicas: &Nodes) -> Result<(), String> {
+        self.state.awaited = Some(replicas.clone());
+        self.state.save()?;
+        self.give_order().map(drop)
     }
 
     fn complete_report(
         &mut self,
         _: Score,
         report: &mut Report,
-        _: &mut Hints,
+        hints: &mut Hints,
     ) -> Result<Remarks, String> {
         let (service, me) = (self.cluster()?.service(), self.me()?);
         if self.state.has_sentinel {
@@ -222,10 +238,23 @@ impl Driver for Instance {
             report.problem = self.lack_of_log(&service, &me);
         }
         let is_primary = report.state == copies::State::Primary;
+        if report.state.is_current() || hints.is_linked {
+            // Only a problem of the relay explains why a replica that is linked does not count.
+            let (other, own) = (report.problem.take(), self.lack_of_relay(&service, &me));
+            report.problem = match report.state.is_current() {
+                true => other.or(own),
+                false => own.or(other),
+            };
+        }
+        hints.awaits = is_primary && self.state.awaited.is_some();
+        // No replica may enter itself while the answers do not wait for it.
+        hints.keeps_record |= hints.awaits;
+        hints.differs = !is_primary && self.differs();
         let set_aside = self.with_files(|it| Ok(it.folders_aside(&self.call.id)));
         Ok(Remarks {
             notes: Vec::from_iter(self.note_on_cache(&service).filter(|_| is_primary)),
             set_aside: set_aside.unwrap_or_default(),
+            divergence: self.state.divergence.clone(),
             ..Remarks::default()
         })
     }
@@ -246,6 +275,8 @@ impl Instance {
             hang_timeout: Duration::from_millis(silence::timeout_ms(call)),
             cluster: None,
             ways: BTreeMap::new(),
+            has_relay: call.meta("promoted_max").is_some() && relay::is_in_use(),
+            relay: Ok(Status::default()),
             unanswered: None,
             occupant: None,
         }
@@ -308,6 +339,7 @@ impl Instance {
             }
         }
         self.close_log();
+        self.mend_file();
         *self.state = State::default();
         Ok(())
     }
@@ -338,6 +370,19 @@ impl Instance {
         }
     }
 
+    /// Has the answers stop waiting for the replicas that are about to be stopped. A primary that hands its role over keeps them.
+    fn prepare_stop(&mut self) -> Result<(), String> {
+        let stays = !self.call.is_named_in("demote") && !self.call.is_named_in("stop");
+        if self.state.awaited.is_none() || !stays {
+            return Ok(());
+        }
+        let stopping = self.call.named("stop").into_iter();
+        self.state
+            .stopping
+            .extend(stopping.map(|it| (it, now_ms())));
+        self.tend(Occasion::AfterLoss)
+    }
+
     /// Sees to a server that answers at once.
     pub(super) fn tend(&mut self, occasion: Occasion) -> Result<(), String> {
         let info = self.client.info(in_seconds(1))?;
@@ -357,11 +402,16 @@ impl Instance {
             if self.is_replicated() && !info.is_loading {
                 self.look_at_access(info.is_linked);
             }
+            self.tend_run_files(info.pid);
+            self.tend_relay(self.may_act(occasion) && !info.is_loading);
         }
         match (self.is_replicated(), info.is_primary) {
             (false, _) => Ok(()),
             (true, true) => self.lead(info, occasion),
-            (true, false) => self.follow(info, occasion),
+            (true, false) => {
+                log(self.dismiss_clients());
+                self.follow(info, occasion)
+            }
         }
     }
 
@@ -389,6 +439,7 @@ impl Instance {
             true => LOGIN_REMEDY,
             false => "keep a connection free, and let the server keep its socket",
         };
+        log(self.release_unseen());
         let effect = is_primary.then_some("it cannot see which replicas follow");
         self.publish_trouble("refuses its agent", effect, refusal, remedy)
     }

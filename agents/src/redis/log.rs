@@ -9,7 +9,7 @@ use super::{
     instance::Instance,
     ledger::Note,
     neighbours,
-    rules::durability::{LOG, SETTINGS},
+    rules::durability::{LOG, PATTERNS, SETTINGS},
     settings::Settings,
 };
 use crate::programs::{MOMENT, in_seconds};
@@ -149,10 +149,12 @@ impl Instance {
 
     /// What the server has, or else what it was started with if that is safe and it does not tell.
     fn running_settings(&self) -> Result<BTreeMap<String, String>, Trouble> {
-        match self
-            .client
-            .ask(&["config", "get", "*append*"], in_seconds(1))
-        {
+        let answer = PATTERNS.iter().try_fold(BTreeMap::new(), |mut all, it| {
+            let mut more = self.client.ask(&["config", "get", it], in_seconds(1))?;
+            all.append(&mut more);
+            Ok(all)
+        });
+        match answer {
             Err(Trouble::Refused(_)) if self.has_started_safely() => {
                 Ok(SETTINGS.map(|it| (it.name.into(), it.safe.into())).into())
             }

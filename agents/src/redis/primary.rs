@@ -1,6 +1,6 @@
 //! Promotes and demotes the copy on this node, and keeps the record in step with the primary's replicas.
 
-use replication::{Nodes, Record, Score, Step, asynchronous, hang::Verdict};
+use replication::{Nodes, Record, Score, Step, asynchronous, hang::Verdict, wait_all};
 
 use super::{
     client::Trouble,
@@ -14,6 +14,7 @@ use super::{
         standing::{self, Replica, Replicas},
     },
     server::NOWHERE,
+    synchronous::Look,
 };
 use crate::{
     call::Failure,
@@ -35,6 +36,8 @@ const CONFIRMATION: Duration = Duration::from_millis(1_500);
 const HANDOVER: Duration = Duration::from_secs(3);
 /// How long a primary that has lost its link leaves the record as it is. Its address moves within that time, if it can.
 const UNPLUGGED_MS: u64 = 30_000;
+/// How long a replica that is about to be stopped does not count, even if it still follows.
+const STOPPING_MS: u64 = 10_000;
 /// How long a replica has to say how far it is. Its confirmation counts too, but comes later.
 const QUESTION: Duration = Duration::from_millis(100);
 
@@ -89,7 +92,10 @@ impl Instance {
             if !it.is_live(info) {
                 new.restart = Restart::with(&new, &it.past(info)).to_string();
             }
-            Ok(asynchronous::before_promotion(new))
+            Ok(match it.is_behind_relay() {
+                true => wait_all::before_promotion(new),
+                false => asynchronous::before_promotion(new),
+            })
         })?;
         claimed.ok_or_else(|| "the promotion has not been recorded".to_owned())
     }
@@ -164,43 +170,9 @@ impl Instance {
             // The first monitor waits for the replicas instead.
             return Ok(());
         }
-        let (began, barrier, remotes) = (
-            Instant::now(),
-            info.position.offset,
-            self.cluster()?.remotes(),
-        );
-        let since_promotion = self.state.promoted_ms.map(|ms| now_ms() - ms);
-        let are_coming = matches!(occasion, Occasion::AfterStart | Occasion::AfterPromotion)
-            || since_promotion.is_some_and(|ms| Duration::from_millis(ms) < CONNECTION);
-        let (replicas, current) = loop {
-            let replicas = self.replicas(occasion)?;
-            let current = &standing::current(&info, &replicas, &old.standbys, barrier) - &remotes;
-            let is_awaited = |node: &String| !current.contains(node) && !remotes.contains(node);
-            let limit = match () {
-                () if are_coming && replicas.keys().any(is_awaited) => CONNECTION,
-                () if standing::heard(&info, &replicas).iter().any(is_awaited) => CONFIRMATION,
-                () => Duration::ZERO,
-            };
-            if began.elapsed() >= limit {
-                break (replicas, current);
-            }
-            thread::sleep(2 * MOMENT);
-            // The cluster is not read again, so that the record is replaced only if nobody else has changed it.
-            info = self.client.info(in_seconds(1))?;
-        };
         let since_ms = self.state.unplugged_ms.unwrap_or(now_ms());
         self.state.unplugged_ms = self.state.addresses.is_unplugged().then_some(since_ms);
-        // The replicas have not fallen behind, but are about to take over.
-        let is_leaving = self
-            .state
-            .unplugged_ms
-            .is_some_and(|ms| now_ms() < ms + UNPLUGGED_MS);
         let mut new = Record {
-            standbys: if is_leaving {
-                old.standbys.clone()
-            } else {
-                current
-            },
             is_volatile: !self.settings.is_saved() && !info.is_logging,
             needs_password: self.state.is_open.map_or(old.needs_password, |it| !it),
             // A primary that serves without a record counts as the first promotion.
@@ -208,24 +180,107 @@ impl Instance {
             ..old.begun(&me, wall_ms())
         };
         new.note_history(&info.position);
-        if new != old {
-            new.serial = wall_ms().max(old.serial + 1);
+        let replicas = self.replicas(occasion)?;
+        let kept = self.keep_record(&old, new, &mut info, &replicas, occasion);
+        self.report_primary(&info, &replicas).and(kept)
+    }
+
+    /// Stores the `new` record with the replicas that are current. It stays for those that are about to be.
+    fn keep_record(
+        &mut self,
+        old: &Record,
+        mut new: Record,
+        info: &mut Info,
+        replicas: &Replicas,
+        occasion: Occasion,
+    ) -> Result<(), String> {
+        let dated = |mut new: Record| {
+            if new != *old {
+                new.serial = wall_ms().max(old.serial + 1);
+            }
+            new
+        };
+        let is_synchronous = self.is_behind_relay();
+        if is_synchronous {
+            new = dated(new);
+            self.take_own_steps(Step::record(new.clone()))?;
         }
-        self.report_primary(&info, &replicas)?;
-        self.store_own(new)
+        let unplugged_ms = self.state.unplugged_ms;
+        let mut look = Look {
+            first: info.position.offset,
+            barrier: None,
+            barred: self.barred(occasion)?,
+            is_leaving: unplugged_ms.is_some_and(|ms| now_ms() < ms + UNPLUGGED_MS),
+        };
+        let since_promotion = self.state.promoted_ms.map(|ms| now_ms() - ms);
+        let are_coming = matches!(occasion, Occasion::AfterStart | Occasion::AfterPromotion)
+            || since_promotion.is_some_and(|ms| Duration::from_millis(ms) < CONNECTION);
+        let (began, mut counted) = (Instant::now(), old.standbys.clone());
+        loop {
+            let heard = standing::heard(info, replicas);
+            for node in &(&heard - &counted) - &look.barred {
+                look.barred
+                    .extend(self.count_keys_with(&node).map(|_| node.clone()));
+                counted.insert(node);
+            }
+            if is_synchronous {
+                // A replica that connects just now has not been counted.
+                let known = replicas.iter().filter(|(node, _)| counted.contains(*node));
+                let known = known.map(|(node, it)| (node.clone(), it.clone())).collect();
+                new = self.keep_in_step(new, &known, &mut look)?;
+            } else if !look.is_leaving {
+                let current = standing::current(info, replicas, &old.standbys, look.first);
+                new.standbys = &current - &look.barred;
+            }
+            let is_missing = |it: &String| !new.standbys.contains(it) && !look.barred.contains(it);
+            let limit = match () {
+                () if are_coming && replicas.keys().any(is_missing) => CONNECTION,
+                () if heard.iter().any(is_missing) => CONFIRMATION,
+                () => Duration::ZERO,
+            };
+            if began.elapsed() >= limit {
+                break;
+            }
+            thread::sleep(2 * MOMENT);
+            // The cluster is not read again, so that the record is replaced only if nobody else has changed it.
+            *info = self.client.info(in_seconds(1))?;
+        }
+        match is_synchronous {
+            true => Ok(()),
+            false => self.store_own(dated(new)),
+        }
+    }
+
+    /// The replicas that do not count, whatever they have.
+    fn barred(&mut self, occasion: Occasion) -> Result<Nodes, String> {
+        let started = (occasion == Occasion::AfterStart).then(|| self.call.named("start"));
+        let (started, stopping) = (started.unwrap_or_default(), &mut self.state.stopping);
+        stopping.retain(|node, ms| now_ms() < *ms + STOPPING_MS && !started.contains(node));
+        let mut barred = Nodes::from_iter(stopping.keys().cloned());
+        let cluster = self.cluster()?;
+        let reports = cluster.reports().into_iter();
+        let different = reports.filter(|(_, it)| Hints::of(it).differs);
+        barred.extend(different.map(|(node, _)| node).chain(cluster.remotes()));
+        Ok(barred)
     }
 
     /// The other copies that run.
     fn replicas(&mut self, occasion: Occasion) -> Result<Replicas, String> {
         let started = (occasion == Occasion::AfterStart).then(|| self.call.named("start"));
+        let (hosts, is_synchronous) = (self.state.hosts.clone(), self.is_behind_relay());
         let cluster = self.cluster()?;
+        let own = hosts.get(&cluster.me).cloned().unwrap_or_default();
         let (mut addresses, mut reports) = (cluster.all_addresses(), cluster.reports());
         let mut nodes = &started.unwrap_or_default() | &reports.keys().cloned().collect();
         nodes.remove(&cluster.me);
         let replicas = nodes.into_iter().map(|node| {
+            let mut addresses = addresses.remove(&node).unwrap_or_default();
+            let named = hosts.get(&node).into_iter().flatten();
+            let named = named.filter(|it| !own.contains(it));
+            addresses.extend(named.map(ToString::to_string).chain([node.clone()]));
             let replica = Replica {
-                addresses: addresses.remove(&node).unwrap_or_default(),
-                report: reports.remove(&node),
+                addresses,
+                report: reports.remove(&node).filter(|_| !is_synchronous),
             };
             (node, replica)
         });
@@ -316,6 +371,7 @@ impl Instance {
             .duration_since(Instant::now())
             .as_millis()
             .to_string();
+        self.drain_relay();
         // Before version 6.2, writes cannot be paused. They then end only with the change of the role.
         let _ = self
             .client
@@ -338,6 +394,7 @@ impl Instance {
             // It pings its replicas even during a pause, and that counts as a write.
             self.deliver(&last, CONFIRMATION, until);
         }
+        self.dismiss_clients().map_err(Trouble::Refused)?;
         // Its shutdown would wait for a replica that is dead.
         let _ = self
             .client

@@ -84,6 +84,9 @@ impl Instance {
                 }
                 return self.offer(&info, occasion).map(drop);
             };
+            if self.replace_if_different(&info, &record, &hints, occasion)? {
+                return Ok(());
+            }
             let way = self.way_for_replica(&record.primary, &info);
             if may_act && !info.aims_at(&way) {
                 if let Err(why) = self.keep_surplus(&info, &record) {
@@ -202,7 +205,11 @@ impl Instance {
         let mut report = match () {
             () if is_linked && is_counted => {
                 let lag = primary.lags.get(&me).copied().unwrap_or(0);
-                Report::of(State::Asynchronous).with_lag(lag)
+                let state = match primary.awaits && is_recorded {
+                    true => State::Synchronous,
+                    false => State::Asynchronous,
+                };
+                Report::of(state).with_lag(lag)
             }
             () if is_linked && !is_hopeless => Report::of(State::CatchingUp),
             () if info.is_syncing => Report::of(State::Copying),
@@ -252,6 +259,7 @@ impl Instance {
     /// How much the copy has, if that is known. What a server has loaded from its log is not described by its offset.
     pub(super) fn position(&self, info: &Info) -> Option<Position> {
         match self.has_loaded_log() && !self.is_live(info) {
+            _ if self.is_tainted(info) => None,
             _ if info.is_loading || self.state.has_yielded || self.is_emptied(info) => None,
             true => self.note()?.end,
             false => Some(info.position.clone()),
@@ -322,8 +330,8 @@ impl Instance {
                 .is_some_and(|it| (it.lineage, it.timeline) == (record.lineage, record.timeline)),
             is_saved: self.settings.is_saved(),
             is_logged: self.settings.asks_for_log() || self.state.is_from_log,
-            has_keys: info.has_keys,
-            is_emptied: self.is_emptied(info),
+            has_keys: info.has_keys && !self.is_tainted(info),
+            is_emptied: self.is_emptied(info) || self.is_tainted(info),
             written_ms: self.state.written_ms,
             is_remote: self.is_on_remote_node()?,
         };

@@ -15,6 +15,12 @@ use std::collections::BTreeMap;
 pub(crate) struct Hints {
     /// Of a primary: it enters its replicas in the record. Otherwise they do that themselves.
     pub(super) keeps_record: bool,
+    /// Of a primary: its answers wait for the replicas in the record.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) awaits: bool,
+    /// Of a replica: its data is not the primary's, so it must not be in the record.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) differs: bool,
     /// Of a primary: how far its replicas are behind, if that is worth telling.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) lags: BTreeMap<String, u64>,

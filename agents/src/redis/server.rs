@@ -49,6 +49,7 @@ impl Instance {
 
     /// Starts the server. A copy may go on loading its data afterwards, because a failover would have to wait for its start.
     pub(super) fn launch(&mut self) -> Result<(), Failure> {
+        let relay_options = self.relay_options();
         let settings = &self.settings;
         let owner = settings.owner.clone()?;
         prepare(settings, &owner)
@@ -63,7 +64,7 @@ impl Instance {
         if self.is_replicated() {
             command.arg("--replicaof").args(NOWHERE);
         }
-        command.args(self.log_options());
+        command.args(self.log_options()).args(relay_options);
         command.current_dir(&settings.folder).process_group(0);
         command
             .stdout(Stdio::null())
@@ -99,8 +100,8 @@ pub(super) fn server(settings: &Settings, pid: i32) -> Option<Process> {
     Process::with_id(pid).filter(|_| expected.eq(name.as_bytes()))
 }
 
-/// Creates the folder for the socket, which a boot removes, and removes what would keep the server from starting.
-fn prepare(settings: &Settings, owner: &Owner) -> io::Result<()> {
+/// Creates the folder for the socket, which a boot removes.
+pub(super) fn create_folder(settings: &Settings, owner: &Owner) -> io::Result<()> {
     let folder = owner.resolve_others_links(&settings.given_folder);
     let is_new = !folder.exists();
     let as_owner = owner.run(|| {
@@ -119,6 +120,14 @@ fn prepare(settings: &Settings, owner: &Owner) -> io::Result<()> {
         if is_new {
             selinux::label_by_policy(&folder);
         }
+        Ok(())
+    })
+}
+
+/// Creates that folder, and removes what would keep the server from starting.
+fn prepare(settings: &Settings, owner: &Owner) -> io::Result<()> {
+    create_folder(settings, owner)?;
+    owner.run(|| {
         let is_empty =
             |file: &&Path| fs::metadata(file).is_ok_and(|it| it.is_file() && it.size() == 0);
         let snapshot = Some(&*settings.snapshot).filter(is_empty);

@@ -45,7 +45,7 @@ pub(crate) struct Settings {
     pub(super) pid_file: PathBuf,
     pub(super) socket: PathBuf,
     /// The port at which replicas call the primary.
-    port: u16,
+    pub(super) port: u16,
     /// The port at which this server takes replicas.
     pub(super) own_port: u16,
     /// The folder with the data.
@@ -145,9 +145,9 @@ impl Settings {
 
     /// The value that the configuration file gives a setting.
     pub(super) fn in_file(&self, setting: Setting) -> &str {
-        self.directives
-            .value(setting.name)
-            .unwrap_or(setting.default)
+        let older = setting.name.replace("replica", "slave");
+        let given = self.directives.value_of_any(&[setting.name, &older]);
+        given.unwrap_or(setting.default)
     }
 
     /// Whether it writes its data to the disk at all. By default, it makes snapshots.

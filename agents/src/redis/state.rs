@@ -1,9 +1,11 @@
 //! What the agent remembers from one operation to the next, until the node boots.
 
-use super::config::Login;
+use super::{bind::Bind, config::Login};
 use crate::{hang::Activity, listening::Addresses, scratch::Remembered};
 use process::remains::Process;
+use replication::Nodes;
 use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, net::IpAddr};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -61,6 +63,30 @@ pub(crate) struct State {
     /// It is forgotten when the server answers.
     pub(super) silence: Option<Silence>,
     pub(super) addresses: Addresses,
+    /// The server whose socket has a second name among the agent's files.
+    pub(super) socket_of: Option<Process>,
+    /// Where the server's owner wants it to listen, while the relay listens there in its place.
+    pub(super) bind: Option<Bind>,
+    /// Clients may still have connections from before that.
+    pub(super) has_bypasses: bool,
+    /// Why the server cannot be put behind the relay.
+    pub(super) relay_failure: Option<String>,
+    /// The replicas that the answers of a primary behind the relay wait for. It is saved before the relay is told.
+    pub(super) awaited: Option<Nodes>,
+    /// The replicas that are about to be stopped, and since when that is known.
+    pub(super) stopping: BTreeMap<String, u64>,
+    /// The addresses that follow the primary, and those of each node.
+    pub(super) served_at: Vec<IpAddr>,
+    pub(super) hosts: BTreeMap<String, Vec<IpAddr>>,
+    /// The addresses for which the name of each node stands, and when they were looked up.
+    pub(super) named: BTreeMap<String, Vec<IpAddr>>,
+    pub(super) named_ms: u64,
+    /// In what the replica's numbers of keys have differed from the primary's, and how many copies in a row were replaced for that.
+    pub(super) miscount: Option<String>,
+    pub(super) futile_copies: u32,
+    /// The replication id that the server has until it has replaced data that differed, and in what that data differed.
+    pub(super) abandoned: Option<String>,
+    pub(super) divergence: Option<String>,
 }
 
 /// What an earlier action has found out about a silent server.

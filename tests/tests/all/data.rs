@@ -12,6 +12,7 @@ mod redis_adoption;
 mod redis_copies;
 mod redis_days;
 mod redis_durability;
+mod redis_relay;
 mod redis_upgrade;
 mod redis_waits;
 mod resident;
@@ -465,9 +466,7 @@ fn a_replica_that_is_locked_out_is_reported() {
             || site.status(replica),
         );
     };
-    shows(&format!(
-        "{replica}: standby, asynchronous, lag under 1 MiB"
-    ));
+    shows(&format!("{replica}: standby, synchronous, lag under 1 MiB"));
     redis.ask("acl setuser default -psync -sync");
     redis.ask("client kill type replica");
     shows(&format!(

@@ -3,13 +3,18 @@
 use crate::redis::config::Config;
 use std::time::SystemTime;
 
-/// The settings with which a server acknowledges only what is on its disk, each with the default of Redis. The log comes last, so
-/// that it begins with the others in force.
-pub(crate) const SETTINGS: [Setting; 3] = [
+/// The settings with which a replica has only the primary's data, and a server acknowledges only what is on its disk. Each has the
+/// default of Redis. The log comes last, so that it begins with the others in force. The guarantee also rests on `bind` and
+/// `replica-announce-ip`, whose values depend on the node.
+pub(crate) const SETTINGS: [Setting; 5] = [
+    Setting::new("replica-read-only", "yes", "yes"),
+    Setting::new("replica-ignore-maxmemory", "yes", "yes"),
     Setting::new("appendfsync", "always", "everysec"),
     Setting::new("no-appendfsync-on-rewrite", "no", "no"),
     LOG,
 ];
+/// Each of their names matches one of these. Before version 7, `CONFIG GET` takes only one pattern.
+pub(crate) const PATTERNS: [&str; 2] = ["*append*", "replica-*"];
 pub(crate) const LOG: Setting = Setting::new("appendonly", "yes", "no");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +25,7 @@ pub(crate) struct Setting {
 }
 
 impl Setting {
-    const fn new(name: &'static str, safe: &'static str, default: &'static str) -> Self {
+    pub(crate) const fn new(name: &'static str, safe: &'static str, default: &'static str) -> Self {
         Self {
             name,
             safe,

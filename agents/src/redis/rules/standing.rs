@@ -15,7 +15,9 @@ const SILENT_S: u64 = 3;
 /// What the primary knows of another node's copy.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Replica {
+    /// The name of its node, which it announces, and the addresses of that node.
     pub(crate) addresses: Vec<String>,
+    /// It is absent if the replica must not be taken at its word.
     pub(crate) report: Option<Report>,
 }
 
@@ -70,6 +72,16 @@ pub(crate) fn current(
     asynchronous::standbys(recorded, &confirmed.collect(), &barrier)
 }
 
+/// Returns in what two copies differ, if they are at the same offset and have other numbers of keys.
+pub(crate) fn miscount(one: &Info, other: &Info) -> Option<String> {
+    let is_settled = |it: &Info| !it.is_loading && (it.is_primary || it.is_linked);
+    let [own, others] = [one, other].map(|it| (&it.position.history, it.position.offset));
+    let mut databases = one.keys.keys().chain(other.keys.keys());
+    let database = databases.find(|it| one.keys.get(it) != other.keys.get(it))?;
+    (own == others && is_settled(one) && is_settled(other))
+        .then(|| format!("the number of keys in database {database}"))
+}
+
 /// How far the replicas are behind, as far as that is worth telling.
 pub(crate) fn lags(primary: &Info, replicas: &Replicas) -> BTreeMap<String, u64> {
     let lags = replicas.iter().filter_map(|(node, replica)| {
@@ -114,6 +126,19 @@ mod tests {
         assert!(of(&[("b", 100, 50)]), "it lacks nothing");
         assert!(!of(&[("c", 100, 0)]));
         assert!(!of(&[("b", 90, SILENT_S + 1), ("backup", 100, 0)]));
+    }
+
+    #[test]
+    fn numbers_of_keys_are_compared_only_at_the_same_offset() {
+        let info = |role: &str, offset: u64, keys: u64| {
+            let text = format!(
+                "role:{role}\nmaster_link_status:up\nmaster_repl_offset:{offset}\ndb0:keys=1\ndb3:keys={keys},expires=0"
+            );
+            Info::read(&text).unwrap()
+        };
+        let of = |offset, keys| miscount(&info("master", 9, 5), &info("slave", offset, keys));
+        assert_eq!([of(9, 5), of(8, 4)], [None, None]);
+        assert_eq!(of(9, 4).unwrap(), "the number of keys in database 3");
     }
 
     #[test]

@@ -64,15 +64,18 @@ fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
         NODES.map(|it| site.on(it, "redis-cli info server | grep run_id"))
     };
     let before = servers(&cluster);
-    let write =
-        format!("redis-cli -h {host} -r -1 -i 0.01 incr count >/run/lab/counted 2>&1 </dev/null &");
+    // The connection that passes by the relay is ended, and the client then connects once more.
+    let count = format!("redis-cli -h {host} -r -1 -i 0.01 incr count");
+    let write = format!(
+        "({count} >/run/lab/counted; {count} >/run/lab/counted-on) >/dev/null 2>&1 </dev/null &"
+    );
     cluster.lab.sh("guest1", &write);
     let redis = Redis(Site::add(cluster, &options));
     let site = &redis.0;
     assert_has(&site.added, "The primary that runs on gamma is taken over");
     assert_has(&site.added, "systemctl disable --now valkey-sentinel");
     WAIT.until("the replicas count", || {
-        site.status(first).matches("standby, asynchronous").count() == 2
+        site.status(first).matches("standby, synchronous").count() == 2
     });
     assert_eq!(
         (site.primary(), servers(&site.cluster)),
@@ -84,6 +87,12 @@ fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
         .zip(1..)
         .all(|(line, number)| line.parse() == Ok(number));
     assert!(is_whole && !counted.is_empty(), "{counted}");
+    let next: usize = WAIT.find("the client goes on through the relay", || {
+        let more = site.client("cat /run/lab/counted-on");
+        more.lines().next()?.parse().ok()
+    });
+    // The answer to one write may have been lost with the connection.
+    assert!([1, 2].contains(&(next - counted.lines().count())), "{next}");
     assert_has(&site.cluster.run(&site.add_command), "db is unchanged");
     for node in NODES {
         let info = || site.cluster.on(node, "redis-cli info persistence");

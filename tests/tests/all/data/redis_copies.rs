@@ -128,7 +128,7 @@ fn a_replica_takes_over_after_an_orderly_stop_or_if_the_primary_has_lost_its_dis
         return;
     };
     let (site, first) = (&redis.0, redis.0.primary());
-    redis.write(1..=100, 0);
+    redis.write(1..=100, 2);
     site.cluster.run(&format!(
         "systole service stop db --yes && crm_standby -N {first} -v on && systole service start db --yes --hold 0"
     ));

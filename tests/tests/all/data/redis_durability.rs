@@ -12,12 +12,12 @@ use tests::{
 const DATA: &str = "/run/node/redis";
 
 impl Redis {
-    fn shows(&self, words: &str) {
+    pub(super) fn shows(&self, words: &str) {
         let status = || self.0.status("alpha");
         WAIT.until_or_show(words, || status().contains(words), status);
     }
 
-    fn order(&self, command: &str) {
+    pub(super) fn order(&self, command: &str) {
         let cluster = &self.0.cluster;
         cluster.run(&format!("systole service {command} --yes"));
     }
@@ -39,7 +39,7 @@ impl Redis {
     }
 
     /// The names of the folders with old data.
-    fn set_aside(&self, node: &str) -> Vec<String> {
+    pub(super) fn set_aside(&self, node: &str) -> Vec<String> {
         let names = self.0.cluster.on(node, &format!("ls {DATA}"));
         let kept = names.lines().filter(|it| it.contains("set-aside"));
         kept.map(str::to_owned).collect()
@@ -192,12 +192,7 @@ fn a_copy_without_the_password_is_refused_or_named_and_never_serves_openly() {
 
     let redis = Redis(Site::add(cluster, &server));
     let (site, login) = (&redis.0, "--no-auth-warning -a word");
-    let are_current = || {
-        site.status("alpha")
-            .matches("standby, asynchronous")
-            .count()
-            == 2
-    };
+    let are_current = || site.status("alpha").matches("standby, synchronous").count() == 2;
     WAIT.until("the replicas count", are_current);
     let (first, open) = (site.primary(), other(site.primary()));
     let set = |old, new| {
