@@ -45,10 +45,12 @@ pub(crate) struct Order<Access> {
 }
 
 pub(crate) struct Guard<S: Sensor> {
-    /// The order, and what the thread that follows it shares with the relay.
-    watching: Option<(Order<S::Access>, Arc<Mutex<Shared>>)>,
+    watching: Option<Watching<S::Access>>,
     sensor: PhantomData<fn() -> S>,
 }
+
+/// An order, and what the thread that follows it shares with the relay.
+type Watching<Access> = (Order<Access>, Arc<Mutex<Shared>>);
 
 /// Its lock is held while the hold is changed.
 #[derive(Default)]
