@@ -33,6 +33,8 @@ pub(super) struct Facts {
 /// A replica's connection to its source, as `SHOW SLAVE STATUS` describes it.
 #[derive(Clone, Debug)]
 pub(super) struct Link {
+    /// The host and the port that the server calls.
+    pub(super) source: (String, u16),
     pub(super) is_connected: bool,
     /// The thread that receives is running, whether or not it is connected.
     pub(super) has_receiver: bool,
@@ -86,6 +88,10 @@ impl Link {
             row.number::<u64>("Read_Master_Log_Pos"),
         );
         Self {
+            source: (
+                row.text("Master_Host").to_owned(),
+                row.number("Master_Port"),
+            ),
             is_connected: row.text("Slave_IO_Running") == "Yes",
             has_receiver: row.text("Slave_IO_Running") != "No",
             is_applying,

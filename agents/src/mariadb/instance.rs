@@ -10,6 +10,7 @@ use super::{
     directory::Directory,
     facts::Facts,
     new_copy,
+    options::Options,
     replica::Occasion,
     rules::advice::Hints,
     server::{self, Server},
@@ -23,7 +24,11 @@ use crate::{
     cluster::Cluster,
     hang::{self, Activity},
     programs::{Mishap, in_seconds},
-    replicated::{self, Driver, Remarks, Shell as _, log, silence, worker},
+    replicated::{
+        self, Driver, Remarks, Shell as _, log, silence,
+        ways::{Endpoint, Way},
+        worker,
+    },
     scratch::{Locked, now_ms},
 };
 use ocf_runner::OcfCode;
@@ -50,6 +55,8 @@ pub(crate) struct Instance {
     pub(super) is_promotion: bool,
     session: Option<Session>,
     cluster: Option<Cluster>,
+    /// The port that the server has or would get, once that has been looked up.
+    port: Option<u16>,
 }
 
 /// What the agent finds when it asks the server.
@@ -87,6 +94,7 @@ impl Driver for Instance {
             is_promotion: false,
             session: None,
             cluster: None,
+            port: None,
         })
     }
 
@@ -102,12 +110,28 @@ impl Driver for Instance {
         self.state.process
     }
 
-    fn endpoint(&mut self) -> Option<replicated::ways::Endpoint> {
-        None
+    fn endpoint(&mut self) -> Option<Endpoint> {
+        if self.port.is_none() {
+            let configured = || Some(self.settings.port(&Options::read(&self.settings).ok()?));
+            self.port = self.server().and_then(|it| it.port()).or_else(configured);
+        }
+        Some(Endpoint {
+            port: self.port?,
+            other_ports: vec![self.settings.copy_port],
+            uid: self.settings.owner.uid,
+        })
     }
 
-    fn direct_way(&mut self, _: &str) -> Option<replicated::ways::Way> {
-        None
+    fn direct_way(&mut self, node: &str) -> Option<Way> {
+        let port = Hints::of(self.cluster().ok()?.reports().get(node)?).port?;
+        self.direct(node, port).ok()
+    }
+
+    /// The server sees a client from the tunnel at its node's own address, for which it may choose another account.
+    fn log_in(&mut self, direct: &Way, way: &Way) -> Result<(), String> {
+        let peer = self.peer_by("", direct, way.clone());
+        peer.ask(SECOND_CHANCE, |_| true)?;
+        Ok(())
     }
 
     fn validate(call: &Call) -> Result<(), Failure> {

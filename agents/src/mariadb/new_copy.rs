@@ -42,6 +42,7 @@ const POSITION_FILES: [&str; 2] = ["mariadb_backup_binlog_info", "xtrabackup_bin
 #[serde(default)]
 struct Job {
     host: String,
+    port: u16,
     record: String,
     percent: u8,
     outcome: Option<Result<(), String>>,
@@ -55,11 +56,12 @@ fn job_file(call: &Call) -> PathBuf {
 pub(super) fn begin(
     call: &Call,
     state: &mut Locked<State>,
-    host: &str,
+    (host, port): (String, u16),
     record: &Record,
 ) -> Result<Report, String> {
     let job = Job {
-        host: host.to_owned(),
+        host,
+        port,
         record: record.to_string(),
         ..Job::default()
     };
@@ -159,7 +161,7 @@ fn download(
     job: &mut Job,
     job_file: &Path,
 ) -> Result<Download, String> {
-    let mut download = Download::begin(&job.host, settings)?;
+    let mut download = Download::begin((&job.host, job.port), settings)?;
     let expected = download.expected_bytes;
     if Directory::of(settings)
         .room()

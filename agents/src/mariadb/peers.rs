@@ -1,16 +1,18 @@
-//! Asks the servers on other nodes how far they are.
+//! Finds the way to the servers on other nodes, and asks them how far they are.
 
 use super::{
     account,
     facts::Facts,
     instance::Instance,
-    prepared,
-    rules::{advice::Hints, gtid::Position, prepared::Xids},
-    sql::Session,
+    rules::{advice::Hints, gtid::Position},
+    sql::{Error, Session},
 };
 use crate::programs::{MOMENT, Mishap};
-use crate::replicated::Shell as _;
-use replication::{Nodes, Position as _, wait_any::Survey};
+use crate::replicated::{
+    Shell as _,
+    ways::{self, Way},
+};
+use replication::{Nodes, Position as _, Record, wait_any::Survey};
 use std::{
     collections::BTreeMap,
     thread,
@@ -20,8 +22,10 @@ use std::{
 /// The server on another node.
 #[derive(Clone, Debug)]
 pub(super) struct Peer {
-    hosts: Vec<String>,
-    pub(super) port: u16,
+    node: String,
+    way: Way,
+    /// The port that a firewall of that node must leave open for this way.
+    open_port: u16,
     password: String,
 }
 
@@ -38,37 +42,50 @@ impl Peer {
         &self,
         patience: Duration,
         suffices: impl Fn(&Facts) -> bool,
-    ) -> Result<Answer, Mishap> {
+    ) -> Result<Answer, Error> {
         let (host, mut session) = self.connect(patience)?;
         let until = Instant::now() + patience;
         loop {
-            let facts = Facts::ask(&mut session, Instant::now() + patience)?;
+            let facts = session.attempt(|it| Facts::ask(it, Instant::now() + patience))?;
             if suffices(&facts) || Instant::now() >= until {
-                let port = self.port;
+                let port = self.way.port;
                 return Ok(Answer { host, port, facts });
             }
             thread::sleep(MOMENT);
         }
     }
 
-    /// Returns the prepared XA transactions, and what the server says after it has listed them.
-    pub(super) fn prepared(&self, patience: Duration) -> Result<(Xids, Facts), Mishap> {
-        let ((_, mut session), until) = (self.connect(patience)?, Instant::now() + patience);
-        let xids = prepared::list(&mut session, until)?;
-        Ok((xids, Facts::ask(&mut session, until)?))
-    }
-
-    /// Tries the node's links in turn.
-    fn connect(&self, patience: Duration) -> Result<(String, Session), Mishap> {
-        let mut last = Mishap::Failed("its address is not known".to_owned());
-        for host in &self.hosts {
+    /// Tries the node's links in turn. A refusal by the server tells more than the silence of another link.
+    pub(super) fn connect(&self, patience: Duration) -> Result<(String, Session), Error> {
+        let mut telling = Error {
+            mishap: Mishap::Failed("its address is not known".to_owned()),
+            code: None,
+        };
+        for host in &self.way.hosts {
             let until = Instant::now() + patience;
-            match Session::remote((host, self.port), account::USER, &self.password, until) {
+            match Session::remote((host, self.way.port), account::USER, &self.password, until) {
                 Ok(session) => return Ok((host.clone(), session)),
-                Err(mishap) => last = mishap,
+                Err(error) if telling.code.is_none() => telling = error,
+                Err(_) => {}
             }
         }
-        Err(last)
+        Err(telling)
+    }
+
+    /// Whether a replica with this source takes the present way to the server.
+    pub(super) fn is_at(&self, (host, port): &(String, u16)) -> bool {
+        *port == self.way.port && self.way.hosts.contains(host)
+    }
+
+    /// What a person does about an error that the agent on the node `me` has got.
+    pub(super) fn remedy(&self, me: &str, error: &Error) -> String {
+        let (node, port, user) = (&self.node, self.open_port, account::USER);
+        match error.code {
+            Some(_) => format!("let the server on {node} take the login of the account {user}"),
+            None => format!(
+                "let {me} reach port {port} on {node} and log in within a moment, which may need the option skip_name_resolve"
+            ),
+        }
     }
 }
 
@@ -78,6 +95,17 @@ pub(super) fn ask_all(
     patience: Duration,
     suffices: impl Fn(&Facts) -> bool + Sync,
 ) -> BTreeMap<String, Answer> {
+    let all = ask_each(peers, patience, suffices).into_iter();
+    all.filter_map(|(node, it)| Some((node, it.ok()?)))
+        .collect()
+}
+
+/// The same, with the errors of the others.
+pub(super) fn ask_each(
+    peers: &BTreeMap<String, Peer>,
+    patience: Duration,
+    suffices: impl Fn(&Facts) -> bool + Sync,
+) -> BTreeMap<String, Result<Answer, Error>> {
     thread::scope(|scope| {
         let ask = |(node, peer): (&String, &Peer)| {
             let (peer, suffices) = (peer.clone(), &suffices);
@@ -88,7 +116,7 @@ pub(super) fn ask_all(
         let all = Vec::from_iter(peers.iter().filter_map(ask));
         let answers = all
             .into_iter()
-            .filter_map(|(node, it)| Some((node, it.join().ok()?.ok()?)));
+            .filter_map(|(node, it)| Some((node, it.join().ok()?)));
         answers.collect()
     })
 }
@@ -113,16 +141,47 @@ pub(super) fn received(answers: &BTreeMap<String, Answer>) -> BTreeMap<String, P
 impl Instance {
     /// The server of a node, if it listens on this port.
     pub(super) fn peer(&mut self, node: &str, port: u16) -> Result<Peer, String> {
+        let direct = self.direct(node, port)?;
+        let way = ways::to(self, node, &direct);
+        Ok(self.peer_by(node, &direct, way))
+    }
+
+    pub(super) fn peer_by(&self, node: &str, direct: &Way, way: Way) -> Peer {
+        Peer {
+            node: node.to_owned(),
+            open_port: match way == *direct {
+                true => direct.port,
+                false => ways::exit_port(&self.call, direct.port),
+            },
+            way,
+            password: self.settings.password.clone(),
+        }
+    }
+
+    /// Where the server of a node listens, if it has this port.
+    pub(super) fn direct(&mut self, node: &str, port: u16) -> Result<Way, String> {
         let given = self.call.parameter("addresses").map(str::to_owned);
         let hosts = self
             .cluster()?
             .replication_addresses(given.as_deref(), node);
-        let password = self.settings.password.clone();
-        Ok(Peer {
-            hosts,
-            port,
-            password,
-        })
+        Ok(Way { hosts, port })
+    }
+
+    /// The address from which the primary that has given this answer sends new copies.
+    pub(super) fn sender(
+        &mut self,
+        record: &Record,
+        answer: Answer,
+    ) -> Result<(String, u16), String> {
+        let (direct, port) = (
+            self.direct(&record.primary, record.port)?,
+            self.settings.copy_port,
+        );
+        let Way { hosts, port } = ways::to_port(self, &record.primary, &direct, port);
+        match hosts.contains(&answer.host) {
+            true => Ok((answer.host, port)),
+            false => Ok((hosts.into_iter().next().unwrap_or_default(), port)),
+        }
     }
 
     /// The servers of those of these nodes that report one.

@@ -1,6 +1,7 @@
 //! Compares a replica's prepared XA transactions with those of its primary. It does not begin to acknowledge until they agree.
 
 use super::{
+    facts::Facts,
     instance::Instance,
     rules::prepared::{Differences, Xids},
     sql::Session,
@@ -12,7 +13,7 @@ use crate::{
 use replication::Record;
 use std::time::{Duration, Instant};
 
-pub(super) fn list(session: &mut Session, until: Instant) -> Result<Xids, Mishap> {
+fn list(session: &mut Session, until: Instant) -> Result<Xids, Mishap> {
     let rows = session.rows("XA RECOVER FORMAT='SQL'", until)?;
     Ok(rows.iter().map(|it| it.text("data").to_owned()).collect())
 }
@@ -43,10 +44,12 @@ impl Instance {
             self.state.run.prepared = Some((record.history.clone(), Differences::default()));
             return Ok(None);
         }
-        let answer = self
-            .peer(&record.primary, record.port)?
-            .prepared(patience)
-            .ok();
+        let connected = self.peer(&record.primary, record.port)?.connect(patience);
+        let answer = connected.ok().and_then(|(_, mut session)| {
+            let until = Instant::now() + patience;
+            let xids = list(&mut session, until).ok()?;
+            Some((xids, Facts::ask(&mut session, until).ok()?))
+        });
         let Some((theirs, facts)) =
             answer.filter(|(_, it)| it.server_id.to_string() == record.history)
         else {

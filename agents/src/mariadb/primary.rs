@@ -20,7 +20,7 @@ use super::{
     transfer,
 };
 use crate::{
-    programs::in_seconds,
+    programs::{Mishap, in_seconds},
     replicated::{Shell as _, wall_ms, worker},
     scratch::now_ms,
 };
@@ -264,18 +264,26 @@ impl Instance {
                 .received
                 .clone()
         };
-        let first = peers::ask_all(&replicas, PATIENCE, |_| true);
-        if let (Some((node, replica)), true) = (replicas.first_key_value(), first.is_empty()) {
-            let (service, me, port) = (self.cluster()?.service(), self.me()?, replica.port);
+        let first = peers::ask_each(&replicas, PATIENCE, |_| true);
+        if let Some((node, Err(error))) = first.first_key_value()
+            && first.values().all(Result::is_err)
+        {
+            let (service, me) = (self.cluster()?.service(), self.me()?);
+            let trouble = match (&error.mishap, error.code) {
+                (Mishap::Failed(words), Some(_)) => {
+                    format!("is refused by its replica on {node} ({words})")
+                }
+                _ => format!("gets no answer from its replica on {node}"),
+            };
             *problem = Some(Advice::new(
                 format!(
-                    "The primary of {service} on {me} gets no answer from its replica on {node}, so commits are acknowledged with a single copy, and no other node could take over"
+                    "The primary of {service} on {me} {trouble}, so commits are acknowledged with a single copy, and no other node could take over"
                 ),
-                format!("let {me} reach port {port} on {node}"),
+                replicas[node].remedy(&me, error),
             ));
         }
         Ok(first.iter().any(|(node, answer)| {
-            let Some(before) = received(&answer.facts) else {
+            let Some(before) = answer.as_ref().ok().and_then(|it| received(&it.facts)) else {
                 return false;
             };
             let has_moved = |facts: &Facts| received(facts).is_some_and(|it| it != before);

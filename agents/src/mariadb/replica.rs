@@ -226,7 +226,7 @@ impl Instance {
         if link.is_some() && facts.position.is_empty() && !facts.applied.is_empty() {
             return self.diverge(RESET_LOG);
         }
-        if self.is_connected(record, facts)? {
+        if self.is_connected(record, facts)? && !(may_act && self.has_new_way(record, facts)?) {
             if may_act {
                 if let Some(why) = self.compare_prepared(record, PATIENCE)? {
                     return self.diverge(&why);
@@ -310,6 +310,14 @@ impl Instance {
         Ok(connection.primary == record.history && is_allowed && is_alive && link.is_applying)
     }
 
+    /// Whether the server is connected by another way than the present one, and the primary answers by the present one. The replica then
+    /// connects anew like any other, after it has applied its relay log.
+    fn has_new_way(&mut self, record: &Record, facts: &Facts) -> Result<bool, String> {
+        let primary = self.peer(&record.primary, record.port)?;
+        let is_other = facts.link.iter().any(|it| !primary.is_at(&it.source));
+        Ok(is_other && self.ask_primary(record)?.is_ok())
+    }
+
     /// Lets a replica that has caught up acknowledge, and lets one that has fallen far behind catch up without that burden.
     fn tend_connection(&mut self, record: &Record, facts: &Facts) -> Result<(), String> {
         let (me, connection) = (
@@ -354,12 +362,9 @@ impl Instance {
     fn reconnect(&mut self, record: &Record) -> Result<Report, String> {
         let primary = match self.ask_primary(record)? {
             Ok(primary) => primary,
-            Err(why) => {
-                let next = format!(
-                    "correct that, so that this node can log in at port {} on {} within a moment, which may need the option skip_name_resolve; the replica then goes on by itself",
-                    record.port, record.primary
-                );
-                return self.disconnected(record, &why, Some(next));
+            Err(Advice { what, next }) => {
+                let next = format!("{next}; the replica then goes on by itself");
+                return self.disconnected(record, &what, Some(next));
             }
         };
         let Facts {
@@ -394,16 +399,22 @@ impl Instance {
         Ok(Report::of(State::CatchingUp))
     }
 
-    fn ask_primary(&mut self, record: &Record) -> Result<Result<Answer, String>, String> {
-        let answer = self
-            .peer(&record.primary, record.port)?
-            .ask(PATIENCE, |_| true);
-        Ok(answer.map_err(String::from).and_then(|it| {
-            match it.facts.server_id.to_string() == record.history {
-                true => Ok(it),
-                false => Err("the server there is not the primary".to_owned()),
+    fn ask_primary(&mut self, record: &Record) -> Result<Result<Answer, Advice>, String> {
+        let (me, primary) = (self.me()?, self.peer(&record.primary, record.port)?);
+        Ok(match primary.ask(PATIENCE, |_| true) {
+            Ok(answer) if answer.facts.server_id.to_string() == record.history => Ok(answer),
+            Ok(_) => Err(Advice::new(
+                "the server there is not the primary",
+                format!(
+                    "see which server has port {} on {}",
+                    record.port, record.primary
+                ),
+            )),
+            Err(error) => {
+                let remedy = primary.remedy(&me, &error);
+                Err(Advice::new(String::from(error), remedy))
             }
-        }))
+        })
     }
 
     /// Notes the connection that is about to be made. A replica that will acknowledge enters the record first.
@@ -510,13 +521,13 @@ impl Instance {
             return Ok(Report::of(State::Disconnected));
         }
         match self.ask_primary(record)? {
-            Ok(primary) => new_copy::begin(&self.call, &mut self.state, &primary.host, record),
-            Err(why) => {
-                let next = format!(
-                    "let this node reach port {} on {}; it then gets a copy by itself",
-                    record.port, record.primary
-                );
-                self.disconnected(record, &why, Some(next))
+            Ok(primary) => {
+                let sender = self.sender(record, primary)?;
+                new_copy::begin(&self.call, &mut self.state, sender, record)
+            }
+            Err(Advice { what, next }) => {
+                let next = format!("{next}; the node then gets a copy by itself");
+                self.disconnected(record, &what, Some(next))
             }
         }
     }

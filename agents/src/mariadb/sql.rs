@@ -23,6 +23,28 @@ pub(super) struct Session {
     /// It is `None` after a statement was given up, because its answer might still arrive.
     connection: Option<Conn>,
     runtime: Runtime,
+    /// The number of the error, if the server has refused the last statement.
+    last_code: Option<u16>,
+}
+
+/// Why a login or a statement has failed.
+#[derive(Debug)]
+pub(super) struct Error {
+    pub(super) mishap: Mishap,
+    /// The number of the error, if the words are the server's own.
+    pub(super) code: Option<u16>,
+}
+
+impl From<Error> for Mishap {
+    fn from(error: Error) -> Self {
+        error.mishap
+    }
+}
+
+impl From<Error> for String {
+    fn from(error: Error) -> Self {
+        error.mishap.into()
+    }
 }
 
 /// One row of a result. `NULL` reads as an empty text.
@@ -57,9 +79,19 @@ impl Session {
         password: Option<&str>,
         until: Instant,
     ) -> Result<Self, Mishap> {
-        let target = OptsBuilder::default().socket(Some(socket.to_string_lossy()));
-        let mut session = Self::open(target.user(Some(user)).pass(password), until)?;
+        let mut session = Self::as_client(socket, user, password, until)?;
         session.run(&PREPARATION, until).map(|()| session)
+    }
+
+    /// The same, but with the server's defaults. So the session is read-only unless the server was a primary at the login.
+    pub(super) fn as_client(
+        socket: &Path,
+        user: &str,
+        password: Option<&str>,
+        until: Instant,
+    ) -> Result<Self, Mishap> {
+        let target = OptsBuilder::default().socket(Some(socket.to_string_lossy()));
+        Ok(Self::open(target.user(Some(user)).pass(password), until)?)
     }
 
     /// Logs in to the server on another node.
@@ -68,30 +100,59 @@ impl Session {
         user: &str,
         password: &str,
         until: Instant,
-    ) -> Result<Self, Mishap> {
+    ) -> Result<Self, Error> {
         let target = OptsBuilder::default().ip_or_hostname(host).tcp_port(port);
         Self::open(target.user(Some(user)).pass(Some(password)), until)
     }
 
-    fn open(target: OptsBuilder, until: Instant) -> Result<Self, Mishap> {
+    fn open(target: OptsBuilder, until: Instant) -> Result<Self, Error> {
         // Without these values, the library would ask the server for them, and might switch to a local socket.
         let target = target.prefer_socket(false).wait_timeout(Some(3_600));
         let target = target.max_allowed_packet(Some(LARGEST_PACKET_BYTES));
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build();
-        let runtime = runtime.map_err(|error| Mishap::Failed(error.to_string()))?;
+        let runtime = runtime.map_err(|error| Error {
+            mishap: Mishap::Failed(error.to_string()),
+            code: None,
+        })?;
         match within(&runtime, until, Conn::new(target)) {
             Ok(connection) => Ok(Self {
                 connection: Some(connection),
                 runtime,
+                last_code: None,
             }),
-            Err(mishap) => {
+            Err(error) => {
                 // A lookup of the host's name may still be running.
                 runtime.shutdown_background();
-                Err(mishap)
+                Err(error)
             }
         }
+    }
+
+    /// Fails if this session has taken the one connection that the server reserves for administrators. A session that stays would keep
+    /// the monitor out.
+    pub(super) fn check_room(&mut self, until: Instant) -> Result<(), Mishap> {
+        let query = "SELECT 1 FROM information_schema.global_status WHERE variable_name = 'THREADS_CONNECTED' \
+                     AND variable_value > @@global.max_connections";
+        match self.rows(query, until)?.is_empty() {
+            true => Ok(()),
+            false => Err(Mishap::Failed(
+                "the server has reached max_connections".to_owned(),
+            )),
+        }
+    }
+
+    /// Does some work, and tells the number of the error with which the server has ended it.
+    pub(super) fn attempt<T>(
+        &mut self,
+        work: impl FnOnce(&mut Self) -> Result<T, Mishap>,
+    ) -> Result<T, Error> {
+        self.last_code = None;
+        work(self).map_err(|mishap| Error {
+            mishap,
+            code: self.last_code,
+        })
     }
 
     /// Lets a local session read every event of the server's logs. A session gets its limit from the server's default when it begins, and
@@ -102,7 +163,7 @@ impl Session {
         let usual = rows.first().map_or("DEFAULT", |it| it.text("bytes"));
         self.run(&[&set(&LARGEST_PACKET_BYTES.to_string())], until)?;
         let connection = self.connection.as_mut().ok_or(Mishap::Late)?;
-        let reset = within(&self.runtime, until, connection.reset());
+        let reset = within(&self.runtime, until, connection.reset()).map_err(Mishap::from);
         if reset == Err(Mishap::Late) {
             self.connection = None;
         }
@@ -134,6 +195,8 @@ impl Session {
             let result = connection.query_iter(query).await?;
             result.for_each_and_drop(|row| visit(Row::of(row))).await
         });
+        self.last_code = outcome.as_ref().err().and_then(|it| it.code);
+        let outcome = outcome.map_err(Mishap::from);
         if outcome == Err(Mishap::Late) {
             self.connection = None;
         }
@@ -156,16 +219,19 @@ fn within<T>(
     runtime: &Runtime,
     until: Instant,
     work: impl Future<Output = mysql_async::Result<T>>,
-) -> Result<T, Mishap> {
-    match runtime.block_on(async { timeout_at(until.into(), work).await }) {
-        Ok(Ok(value)) => Ok(value),
-        Ok(Err(mysql_async::Error::Server(error))) => Err(Mishap::Failed(error.message)),
-        Ok(Err(mysql_async::Error::Io(mysql_async::IoError::Io(error)))) => {
-            Err(Mishap::Failed(error.to_string()))
+) -> Result<T, Error> {
+    let (mishap, code) = match runtime.block_on(async { timeout_at(until.into(), work).await }) {
+        Ok(Ok(value)) => return Ok(value),
+        Ok(Err(mysql_async::Error::Server(error))) => {
+            (Mishap::Failed(error.message), Some(error.code))
         }
-        Ok(Err(error)) => Err(Mishap::Failed(error.to_string())),
-        Err(_) => Err(Mishap::Late),
-    }
+        Ok(Err(mysql_async::Error::Io(mysql_async::IoError::Io(error)))) => {
+            (Mishap::Failed(error.to_string()), None)
+        }
+        Ok(Err(error)) => (Mishap::Failed(error.to_string()), None),
+        Err(_) => (Mishap::Late, None),
+    };
+    Err(Error { mishap, code })
 }
 
 /// A text as SQL writes it.

@@ -3,7 +3,7 @@
 //! The primary listens only while a node asks for a copy. Each side first proves that it knows the replication password. Then the
 //! primary sends the expected size, and the backup in chunks that each begin with their length. After an empty chunk, one more says
 //! why the backup has failed, and is empty if it has not. Then the replica names the backup's place in the binary log, and gets a chunk
-//! with its GTID position and one with the failure. Like the replication, the stream is not encrypted.
+//! with its GTID position and one with the failure. The tunnel encrypts the stream.
 
 use super::{
     account,
@@ -267,8 +267,8 @@ pub(super) struct Download {
 
 impl Download {
     /// The primary begins to listen at its next monitor, so this tries for a while.
-    pub(super) fn begin(host: &str, settings: &Settings) -> Result<Self, String> {
-        let (port, until) = (settings.copy_port, in_seconds(LISTENING_S));
+    pub(super) fn begin((host, port): (&str, u16), settings: &Settings) -> Result<Self, String> {
+        let until = in_seconds(LISTENING_S);
         let attempt = || {
             let address = (host, port)
                 .to_socket_addrs()?
@@ -287,9 +287,14 @@ impl Download {
                 Ok(download) => return Ok(download),
                 Err(_) if Instant::now() < until => thread::sleep(20 * MOMENT),
                 Err(error) => {
-                    return Err(format!(
-                        "the primary sends copies from TCP port {port} of {host}, which must be free there and open in the firewall: {error}"
-                    ));
+                    return Err(match settings.copy_port {
+                        own if own == port => format!(
+                            "the primary sends copies from TCP port {port} of {host}, which must be free there and open in the firewall: {error}"
+                        ),
+                        own => format!(
+                            "the primary sends copies from its TCP port {own}, which must be free there: {error}"
+                        ),
+                    });
                 }
             }
         }
