@@ -20,6 +20,7 @@ mod promotion;
 mod relay;
 mod replica;
 mod rules;
+mod sensor;
 mod server;
 mod settings;
 mod sql;

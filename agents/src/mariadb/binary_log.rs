@@ -6,7 +6,7 @@ use crate::replicated::Shell as _;
 use replication::{Record, Step};
 
 /// A statement that changes nothing, and that every copy logs.
-const NOTHING: &str = "DROP TABLE IF EXISTS mysql.systole_mark";
+pub(super) const NOTHING: &str = "DROP TABLE IF EXISTS mysql.systole_mark";
 
 /// The columns of `SHOW MASTER STATUS` that are named like the options which filter the log.
 const FILTERS: [&str; 2] = ["Binlog_Do_DB", "Binlog_Ignore_DB"];

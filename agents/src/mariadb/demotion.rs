@@ -25,6 +25,7 @@ const HANDOVER: Duration = Duration::from_millis(1_500);
 impl Instance {
     pub(super) fn step_down(&mut self) -> Result<(), Failure> {
         self.end_writes()?;
+        self.end_guard();
         if self.has_ended() {
             self.state.has_crashed = true;
             self.forget_server();

@@ -13,6 +13,7 @@ use super::{
     options::Options,
     replica::Occasion,
     rules::advice::Hints,
+    sensor::Sensor,
     server::{self, Server},
     settings::Settings,
     sql::Session,
@@ -25,7 +26,9 @@ use crate::{
     hang::{self, Activity},
     programs::{Mishap, in_seconds},
     replicated::{
-        self, Driver, Remarks, Shell as _, log, silence,
+        self, Driver, Remarks, Shell as _,
+        guard::Guard,
+        log, silence,
         ways::{Endpoint, Way},
         worker,
     },
@@ -72,7 +75,7 @@ pub(super) enum Found {
 impl Driver for Instance {
     type State = State;
     type Hints = Hints;
-    type Duty = replicated::unwritten::Unwritten;
+    type Duty = Guard<Sensor>;
     type Content = replicated::unwritten::Unwritten;
 
     const ENTRANCE: (&str, u16) = ("mysqld_t", 63132);
@@ -175,6 +178,7 @@ impl Driver for Instance {
         }
         let found = self.look();
         if self.has_ended() {
+            self.end_guard();
             self.state.has_crashed = true;
             call::give_reason(&server::why_ended(&self.settings));
             return Ok(OcfCode::NotRunning);
@@ -359,7 +363,10 @@ impl Instance {
                 return self.report_trouble("refuses its agent", &text, remedy);
             }
             Found::Facts(facts) if self.is_primary() => self.lead(&facts),
-            found => self.follow(found, occasion),
+            found => {
+                self.end_guard();
+                self.follow(found, occasion)
+            }
         };
         // One attempt may fail because another copy has changed the record, but the last report must not outlast a lasting failure.
         let has_failed_before = mem::replace(&mut self.state.has_failed_to_tend, tended.is_err());

@@ -24,6 +24,7 @@ use crate::{
     replicated::{Shell as _, wall_ms, worker},
     scratch::now_ms,
 };
+use connections::Hold;
 use protocol::copies::{Advice, Report, State};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -53,7 +54,12 @@ impl Instance {
         }
         self.learn_filters()
             .unwrap_or_else(|text| eprintln!("cannot ask for the binary log's filters: {text}"));
-        let mut problem = None;
+        // Only the steps below make commits wait, and a commit that does not wait needs no guard.
+        let guarded = self.guard(facts.server_id);
+        let mut problem = guarded.unwrap_or_else(|text| {
+            eprintln!("cannot guard the primary: {text}");
+            None
+        });
         for _ in 0..MOST_STEPS {
             match self.step(&record, &mut problem) {
                 Ok(Some(next)) => record = next,
@@ -231,9 +237,11 @@ impl Instance {
     }
 
     /// Whether a commit has waited too long. An acknowledgement that was lost is never repeated, so that can happen with healthy replicas.
+    /// A cancelled commit still waits for as long as the guard holds back its answer.
     fn is_overdue(&mut self, record: &Record, counters: &Counters) -> Result<bool, String> {
         let (known, acknowledged) = (self.leading().wait.take(), counters.get("yes_tx"));
-        if counters.get("wait_sessions") == 0 {
+        let is_held = || Hold::of(record.port).is_on().unwrap_or(false);
+        if counters.get("wait_sessions") == 0 && !is_held() {
             return Ok(false);
         }
         let Some(mut wait) = known.filter(|it| it.acknowledged == acknowledged) else {

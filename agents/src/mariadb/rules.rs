@@ -2,6 +2,7 @@
 
 pub(super) mod acknowledgers;
 pub(super) mod advice;
+pub(super) mod confirmations;
 pub(super) mod gtid;
 pub(super) mod prepared;
 pub(super) mod relay;
