@@ -6,11 +6,13 @@
 
 mod account;
 mod binary_log;
+mod content;
 mod demotion;
 mod directory;
 mod events;
 mod facts;
 mod instance;
+mod inventory;
 mod new_copy;
 mod options;
 mod peers;
@@ -23,6 +25,7 @@ mod rules;
 mod sensor;
 mod server;
 mod settings;
+mod shape;
 mod sql;
 mod state;
 mod survey;

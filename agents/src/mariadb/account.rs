@@ -6,12 +6,16 @@ use crate::programs::{Mishap, in_seconds};
 pub(super) const USER: &str = "systole";
 
 /// The hosts of the account, each with its rights. From this node itself, it makes backups for new copies.
+/// `REFERENCES` shows the names of all tables, and none of their rows.
 const RIGHTS: [(&str, &str); 2] = [
     (
         "localhost",
-        "REPLICATION SLAVE, SLAVE MONITOR, RELOAD, PROCESS, LOCK TABLES, BINLOG MONITOR",
+        "REFERENCES, REPLICATION SLAVE, SLAVE MONITOR, RELOAD, PROCESS, LOCK TABLES, BINLOG MONITOR",
     ),
-    ("%", "REPLICATION SLAVE, SLAVE MONITOR, BINLOG MONITOR"),
+    (
+        "%",
+        "REFERENCES, REPLICATION SLAVE, SLAVE MONITOR, BINLOG MONITOR",
+    ),
 ];
 
 pub(super) fn create(session: &mut Session, password: &str) -> Result<(), String> {
@@ -34,7 +38,7 @@ pub(super) fn create(session: &mut Session, password: &str) -> Result<(), String
 pub(super) fn exists(session: &mut Session) -> Result<bool, Mishap> {
     let query = format!(
         "SELECT grantee FROM information_schema.user_privileges \
-         WHERE grantee LIKE '''{USER}''@%' AND privilege_type = 'REPLICATION SLAVE'"
+         WHERE grantee LIKE '''{USER}''@%' AND privilege_type = 'REFERENCES'"
     );
     Ok(session.rows(&query, in_seconds(2))?.len() >= RIGHTS.len())
 }

@@ -7,6 +7,7 @@ use replication::{
 
 use super::{
     account,
+    content::Content,
     directory::Directory,
     facts::Facts,
     new_copy,
@@ -26,7 +27,7 @@ use crate::{
     hang::{self, Activity},
     programs::{Mishap, in_seconds},
     replicated::{
-        self, Driver, Remarks, Shell as _,
+        self, Driver, Remarks, Shell as _, comparison,
         guard::Guard,
         log, silence,
         ways::{Endpoint, Way},
@@ -76,7 +77,7 @@ impl Driver for Instance {
     type State = State;
     type Hints = Hints;
     type Duty = Guard<Sensor>;
-    type Content = replicated::unwritten::Unwritten;
+    type Content = Content;
 
     const ENTRANCE: (&str, u16) = ("mysqld_t", 63132);
     const IS_SYNCHRONOUS: bool = true;
@@ -207,6 +208,7 @@ impl Driver for Instance {
     }
 
     fn promote(&mut self) -> Result<(), Failure> {
+        self.refuse_divergence()?;
         self.take_over()
     }
 
@@ -477,6 +479,7 @@ impl Instance {
                 &format!("SET GLOBAL gtid_binlog_state={position}"),
                 &format!("SET GLOBAL gtid_slave_pos={position}"),
             ])?;
+            comparison::note_new_copy::<Self>(&self.call);
             self.directory().note(|it| it.copied_at = None)?;
         }
         Ok(server::restore_limits(self.session()?)?)

@@ -3,7 +3,7 @@
 use super::{
     facts::Facts,
     instance::Instance,
-    rules::prepared::{Differences, Xids},
+    rules::prepared::{Difference, Differences, Names},
     sql::Session,
 };
 use crate::{
@@ -13,7 +13,7 @@ use crate::{
 use replication::Record;
 use std::time::{Duration, Instant};
 
-fn list(session: &mut Session, until: Instant) -> Result<Xids, Mishap> {
+fn list(session: &mut Session, until: Instant) -> Result<Names, Mishap> {
     let rows = session.rows("XA RECOVER FORMAT='SQL'", until)?;
     Ok(rows.iter().map(|it| it.text("data").to_owned()).collect())
 }
@@ -55,7 +55,7 @@ impl Instance {
         else {
             return Ok(None);
         };
-        Ok(match &mut self.state.run.prepared {
+        let difference = match &mut self.state.run.prepared {
             Some((primary, known)) if *primary == record.history => {
                 known.narrow(&own, &theirs, &position, now_ms())
             }
@@ -64,6 +64,12 @@ impl Instance {
                 *unknown = Some((record.history.clone(), first));
                 None
             }
-        })
+        };
+        Ok(difference.map(|it| match it {
+            Difference::Surplus(xid) => {
+                format!("it has not finished the XA transaction {xid}, as the primary has")
+            }
+            Difference::Missing(xid) => format!("it lacks the prepared XA transaction {xid}"),
+        }))
     }
 }

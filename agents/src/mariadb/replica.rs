@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     programs::{self, MOMENT, in_seconds},
-    replicated::{Shell as _, remedy_for},
+    replicated::{Shell as _, comparison, remedy_for},
     scratch::now_ms,
 };
 use protocol::copies::{Advice, Report, State};
@@ -91,6 +91,7 @@ impl Instance {
         ) {
             return self.publish(Score::Never, report, Hints::default());
         }
+        self.heed_comparison()?;
         // A probe and a monitor in maintenance only report.
         let is_probe = occasion == Occasion::Monitor && !self.call.is_recurring();
         let may_act = self.call.is_managed() && !is_probe;
@@ -228,7 +229,7 @@ impl Instance {
         }
         if self.is_connected(record, facts)? && !(may_act && self.has_new_way(record, facts)?) {
             if may_act {
-                if let Some(why) = self.compare_prepared(record, PATIENCE)? {
+                if let Some(why) = self.compare_cheaply(record)? {
                     return self.diverge(&why);
                 }
                 self.tend_connection(record, facts)?;
@@ -278,6 +279,44 @@ impl Instance {
         match failed.filter(|it| !it.receiving_error.is_empty() && report.problem.is_none()) {
             Some(link) => self.disconnected(record, &link.receiving_error, None),
             None => Ok(report),
+        }
+    }
+
+    /// Checks what is cheap to check. Returns why the copy has diverged, once that is certain.
+    fn compare_cheaply(&mut self, record: &Record) -> Result<Option<String>, String> {
+        match self.compare_prepared(record, PATIENCE)? {
+            None => self.compare_tables(record, PATIENCE),
+            why => Ok(why),
+        }
+    }
+
+    fn agrees(&self, record: &Record) -> bool {
+        self.agrees_on_prepared(record) && self.agrees_on_tables(record)
+    }
+
+    /// Notes a difference that the comparison has found, unless it was found in data that a new copy has just replaced.
+    fn heed_comparison(&mut self) -> Result<(), String> {
+        if let Some(difference) = comparison::difference::<Self>(&self.call)
+            && let Some(notes) = self.directory().notes()
+            && notes.divergence.is_none()
+            && notes.copied_at.is_none()
+        {
+            self.diverge(&format!(
+                "it differs from the primary in {}",
+                difference.what
+            ))?;
+        }
+        Ok(())
+    }
+
+    /// Fails for a copy that has diverged, unless a person has chosen it. The cluster may have decided before that copy's score fell.
+    pub(super) fn refuse_divergence(&mut self) -> Result<(), String> {
+        let (me, notes) = (self.me()?, self.directory().notes());
+        match notes.and_then(|it| it.divergence) {
+            Some(why) if self.record()?.is_some_and(|it| it.primary != me) => {
+                Err(format!("the copy on {me} has diverged: {why}"))
+            }
+            _ => Ok(()),
         }
     }
 
@@ -346,7 +385,7 @@ impl Instance {
         } else {
             JOINING_BACKLOG
         };
-        let is_sound = connection.acknowledges || self.agrees_on_prepared(record);
+        let is_sound = connection.acknowledges || self.agrees(record);
         let acknowledges = is_sound && received + limit >= primary.facts.position.count();
         if acknowledges != connection.acknowledges {
             self.state.run.connection = None;
@@ -387,13 +426,12 @@ impl Instance {
                 "the primary's log does not continue from the GTID {own}"
             ));
         }
-        if let Some(why) = self.compare_prepared(record, PATIENCE)? {
+        if let Some(why) = self.compare_cheaply(record)? {
             return self.diverge(&why);
         }
         self.directory().note(|it| it.record = record.to_string())?;
         let is_near = own.count() + JOINING_BACKLOG >= primary.facts.position.count();
-        let acknowledges =
-            is_near && self.agrees_on_prepared(record) && !self.is_on_remote_node()?;
+        let acknowledges = is_near && self.agrees(record) && !self.is_on_remote_node()?;
         self.announce_connection(record, acknowledges)?;
         self.connect(&primary, acknowledges)?;
         Ok(Report::of(State::CatchingUp))
@@ -519,6 +557,14 @@ impl Instance {
         }
         if !wait_any::may_get_new_copy(&self.me()?, record) {
             return Ok(Report::of(State::Disconnected));
+        }
+        if let Some(it) = comparison::difference::<Self>(&self.call).filter(|it| it.is_incurable) {
+            let why = format!(
+                "several new copies in a row have differed from the primary, the last in {}",
+                it.what
+            );
+            let next = remedy_for(&Obstacle::GivenUp, &self.cluster()?.service());
+            return self.disconnected(record, &why, Some(next));
         }
         match self.ask_primary(record)? {
             Ok(primary) => {

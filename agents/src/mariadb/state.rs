@@ -50,6 +50,8 @@ pub(super) struct Run {
     pub(super) connection: Option<Connection>,
     /// The `server_id` of the last primary with which the prepared XA transactions were compared, and what is left of the differences.
     pub(super) prepared: Option<(String, Differences)>,
+    /// The same for the tables.
+    pub(super) tables: Option<(String, Differences)>,
     /// The end of the relay log that the server is replaying after a restart.
     pub(super) replay_end: Option<Position>,
 }

@@ -1,6 +1,6 @@
-//! Decides whether a copy has the same prepared XA transactions as its primary.
+//! Decides whether a copy has the same prepared XA transactions as its primary, or the same tables.
 //!
-//! MariaDB logs each step of such a transaction apart from taking it, and its recovery from a crash does not reconcile the two. So a copy
+//! MariaDB logs each step of an XA transaction apart from taking it, and its recovery from a crash does not reconcile the two. So a copy
 //! can have the GTID of an `XA COMMIT` without its rows, or that of an `XA PREPARE` without the transaction.
 
 use super::gtid::Position;
@@ -11,15 +11,22 @@ use std::collections::BTreeSet;
 /// How long a difference must last after the copy has caught up. A commit can wait for a slow replica for ten seconds.
 const LASTING_MS: u64 = 12_000;
 
-/// The ids of prepared transactions.
-pub(crate) type Xids = BTreeSet<String>;
+/// The ids of prepared transactions, or the names of tables.
+pub(crate) type Names = BTreeSet<String>;
+
+/// Something that only the copy has, or only the primary.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Difference {
+    Surplus(String),
+    Missing(String),
+}
 
 /// The differences that every look has shown. Those that are only due to the copy's lag vanish from one look to the next.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Differences {
-    surplus: Xids,
-    missing: Xids,
+    surplus: Names,
+    missing: Names,
     /// The primary's position after the first look, and when the copy was first seen there.
     due: Position,
     reached_ms: Option<u64>,
@@ -28,10 +35,14 @@ pub(crate) struct Differences {
 impl Differences {
     /// The first look. What the copy lacks counts only if it `may_lack` something, because the primary also lists transactions that have
     /// written nothing, and no copy ever gets those.
-    pub(crate) fn between(own: &Xids, primary: &Xids, due: Position, may_lack: bool) -> Self {
+    pub(crate) fn between(own: &Names, primary: &Names, due: Position, may_lack: bool) -> Self {
         Self {
             surplus: own - primary,
-            missing: if may_lack { primary - own } else { Xids::new() },
+            missing: if may_lack {
+                primary - own
+            } else {
+                Names::new()
+            },
             due,
             reached_ms: None,
         }
@@ -41,14 +52,14 @@ impl Differences {
         self.surplus.is_empty() && self.missing.is_empty()
     }
 
-    /// Takes another look into account. Returns why the copy has diverged, once that is certain.
+    /// Takes another look into account. Returns a difference, once it is certain.
     pub(crate) fn narrow(
         &mut self,
-        own: &Xids,
-        primary: &Xids,
+        own: &Names,
+        primary: &Names,
         position: &Position,
         now_ms: u64,
-    ) -> Option<String> {
+    ) -> Option<Difference> {
         self.surplus = &self.surplus & &(own - primary);
         self.missing = &self.missing & &(primary - own);
         if !position.covers(&self.due)
@@ -56,16 +67,8 @@ impl Differences {
         {
             return None;
         }
-        let surplus = self
-            .surplus
-            .first()
-            .map(|xid| format!("it has not finished the XA transaction {xid}, as the primary has"));
-        surplus.or_else(|| {
-            Some(format!(
-                "it lacks the prepared XA transaction {}",
-                self.missing.first()?
-            ))
-        })
+        let surplus = self.surplus.first().cloned().map(Difference::Surplus);
+        surplus.or_else(|| self.missing.first().cloned().map(Difference::Missing))
     }
 }
 
@@ -73,7 +76,7 @@ impl Differences {
 mod tests {
     use super::*;
 
-    fn xids(names: &str) -> Xids {
+    fn xids(names: &str) -> Names {
         names.split_whitespace().map(str::to_owned).collect()
     }
 
@@ -88,9 +91,9 @@ mod tests {
 
     #[test]
     fn a_difference_counts_only_if_it_lasts_after_the_copy_has_caught_up() {
-        for (own, primary, words) in [
-            ("a b", "b", "finished the XA transaction a"),
-            ("", "c", "lacks"),
+        for (own, primary, difference) in [
+            ("a b", "b", Difference::Surplus("a".to_owned())),
+            ("", "c", Difference::Missing("c".to_owned())),
         ] {
             let mut differences = first(own, primary, true);
             let mut look = |position, ms| {
@@ -98,7 +101,7 @@ mod tests {
             };
             assert_eq!(look("0-7-19", 0).or(look("0-7-19", 60_000)), None);
             assert_eq!(look("0-7-20", 61_000).or(look("0-7-25", 72_000)), None);
-            assert!(look("0-7-25", 73_000).unwrap().contains(words));
+            assert_eq!(look("0-7-25", 73_000), Some(difference));
         }
     }
 
