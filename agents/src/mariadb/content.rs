@@ -16,6 +16,7 @@ use crate::{
     call::Call,
     programs::{MOMENT, in_seconds},
     replicated::comparison::{self, Primary},
+    scratch::now_ms,
 };
 use replication::comparison::Finding;
 use serde::{Deserialize, Serialize};
@@ -48,6 +49,7 @@ pub(crate) struct Content {
     primary: String,
     /// The tables that either copy had when the round began.
     tables: Option<Vec<Table>>,
+    waited_ms: u64,
 }
 
 #[derive(Default)]
@@ -121,6 +123,7 @@ impl comparison::Content for Content {
             session,
             primary: record.ok_or("the copy has no record")?.history,
             tables: None,
+            waited_ms: 0,
         })
     }
 
@@ -155,6 +158,10 @@ impl comparison::Content for Content {
             Err(Stop::Unsettled) => Ok((Finding::Unsettled, next)),
             Err(Stop::Failed(text)) => Err(text),
         }
+    }
+
+    fn take_waited_ms(&mut self) -> u64 {
+        std::mem::take(&mut self.waited_ms)
     }
 
     fn answer(&mut self, question: Question) -> Result<Answer, String> {
@@ -251,10 +258,12 @@ impl Content {
             "SELECT MASTER_GTID_WAIT({}, {LAG_S}) AS outcome",
             literal(position)
         );
+        let began_ms = now_ms();
         let rows = self
             .session
-            .attempt(|it| it.rows(&query, in_seconds(ANSWER_S)))?;
-        match rows.iter().any(|it| it.text("outcome") == "0") {
+            .attempt(|it| it.rows(&query, in_seconds(ANSWER_S)));
+        self.waited_ms += now_ms() - began_ms;
+        match rows?.iter().any(|it| it.text("outcome") == "0") {
             true => self.digest(subject, true),
             false => Err(Stop::Unsettled),
         }
@@ -351,7 +360,11 @@ impl Content {
                 format!("SELECT 0 AS systole_label, CRC32({columns}) AS systole_sum")
             }
         };
-        let rows = self.session.attempt(|it| it.rows(&query, until))?;
+        let rows = match self.session.attempt(|it| it.rows(&query, until)) {
+            // A table that has been dropped meanwhile has no rows.
+            Err(error) if error.code.is_some_and(|it| ABSENT.contains(&it)) => Vec::new(),
+            rows => rows?,
+        };
         Ok(rows
             .iter()
             .map(|it| (it.number("systole_label"), it.number("systole_sum")))
