@@ -1,6 +1,7 @@
 //! Tests the template `mariadb` with Debian's server. The judge is a client that notes every row whose commit was acknowledged.
 
 mod adoption;
+mod comparison;
 mod divergence;
 mod faults;
 mod links;
@@ -174,6 +175,13 @@ impl Database {
             },
             || format!("{:?}", self.try_query(node, statement)),
         );
+    }
+
+    /// Asks through the socket, whose answers are not held back while a commit waits.
+    #[track_caller]
+    fn ask_locally(&self, node: &str, statement: &str) -> String {
+        let answer = as_root(&self.site.cluster, node, statement);
+        answer.succeeds().trim().to_owned()
     }
 
     fn service(&self, words: &str) -> String {

@@ -12,7 +12,7 @@ impl Database {
     /// Asserts that the service recovers, and that only this node has set its data aside. A file in that data must have this word in
     /// its name or its content.
     #[track_caller]
-    fn assert_gets_new_copy(&self, node: &str, word: &str) {
+    pub(super) fn assert_gets_new_copy(&self, node: &str, word: &str) {
         self.assert_recovers();
         let set_aside = self.set_aside(node);
         assert_eq!(set_aside.len(), 1, "{set_aside:?}");
@@ -90,10 +90,10 @@ fn a_former_primary_with_a_new_table_behind_a_waiting_commit_gets_a_new_copy() {
         return;
     };
     let (primary, replica) = database.roles();
-    let [mut first, mut second, mut observer] = [(); 3].map(|()| database.session(primary));
+    let [mut first, mut second] = [(); 2].map(|()| database.session(primary));
     database.break_link(replica, Loss::Everything);
     database.begin_waiting_commit(&mut first, INSERT);
-    let mut position = || observer.query("select @@gtid_binlog_pos").unwrap();
+    let position = || database.ask_locally(primary, "select @@gtid_binlog_pos");
     let before = position();
     second.begin("create table app.stray (n int)").unwrap();
     let wait = WAIT.every_ms(20);

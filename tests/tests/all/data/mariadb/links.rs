@@ -1,7 +1,12 @@
 //! Breaks only the replication's connection, while the nodes still see each other, and tests what becomes of the commits that wait.
 
-use super::{ADDRESS, Database, Fault, Kind, WAIT, address_of};
-use tests::mariadb::{PORT, Session};
+use super::{ADDRESS, Database, Fault, Kind, SCHEMA, WAIT, address_of, as_root, lab};
+use tests::{
+    mariadb::{PORT, Server, Session},
+    writer::on_guest,
+};
+
+pub(super) const TUNNEL_PORT: u16 = 14306;
 
 /// Stands for a commit that the counting client does not make.
 pub(super) const INSERT: &str = "insert into app.written values (0)";
@@ -23,8 +28,8 @@ impl Database {
     pub(super) fn break_link(&self, replica: &str, loss: Loss) {
         let primary = address_of(self.primary());
         let (sent, received) = (
-            format!("ip daddr {primary} tcp dport {PORT}"),
-            format!("ip saddr {primary} tcp sport {PORT}"),
+            format!("ip daddr {primary} tcp dport {{ {PORT}, {TUNNEL_PORT} }}"),
+            format!("ip saddr {primary} tcp sport {{ {PORT}, {TUNNEL_PORT} }}"),
         );
         let (sent, received) = match loss {
             Loss::Everything => (format!("{sent} drop"), format!("{received} drop")),
@@ -51,30 +56,117 @@ impl Database {
         self.site.cluster.on(replica, "nft delete table ip link");
     }
 
-    /// Returns the port from which a replica has connected to the primary.
-    fn replication_port(&self, replica: &str) -> String {
-        let host = self.dump_thread(replica, "host");
-        host.rsplit(':').next().unwrap().to_owned()
+    /// Returns the ports from which a replica's node is connected to this port of the primary.
+    fn connections(&self, replica: &str, port: u16) -> Vec<String> {
+        let primary = address_of(self.primary());
+        let list = format!("ss -Htn state established dst {primary} dport = :{port}");
+        let own_port = |line: &str| {
+            Some(
+                line.split_whitespace()
+                    .nth(2)?
+                    .rsplit_once(':')?
+                    .1
+                    .to_owned(),
+            )
+        };
+        self.site
+            .cluster
+            .on(replica, &list)
+            .lines()
+            .filter_map(own_port)
+            .collect()
     }
 
-    /// Returns a column of the primary's thread that serves a replica.
-    fn dump_thread(&self, replica: &str, column: &str) -> String {
-        let question = format!(
-            "select {column} from information_schema.processlist where command = 'Binlog Dump' and host like '{}:%'",
-            address_of(replica)
-        );
-        self.query(self.primary(), &question).remove(0)
+    /// Returns the port from which a replica has connected to the primary. The agent's own connections are brief.
+    fn replication_port(&self, replica: &str) -> String {
+        WAIT.find("the replica has one connection through the tunnel", || {
+            let mut ports = self.connections(replica, TUNNEL_PORT);
+            ports.pop().filter(|_| ports.is_empty())
+        })
     }
 
     /// Sends a statement to the primary, and returns when its commit waits for a replica.
     pub(super) fn begin_waiting_commit(&self, session: &mut Session, statement: &str) {
         session.begin(statement).unwrap();
-        self.wait_for_answer(
-            self.primary(),
-            "show status like 'Rpl_semi_sync_master_wait_sessions'",
-            "Rpl_semi_sync_master_wait_sessions\t1",
-        );
+        let question = "show status like 'Rpl_semi_sync_master_wait_sessions'";
+        WAIT.every_ms(20).until("the commit waits", || {
+            self.ask_locally(self.primary(), question).ends_with("\t1")
+        });
     }
+}
+
+#[test]
+#[ignore = "slow: needs a lab"]
+fn a_running_replica_changes_to_the_tunnel_and_loses_no_commit() {
+    let test = "the tunnel of MariaDB";
+    let Some(cluster) = lab(test, 2) else {
+        return;
+    };
+    let block = format!(
+        "nft 'add table inet cut; add chain inet cut in {{ type filter hook input priority 0; }}; \
+         add rule inet cut in tcp dport {TUNNEL_PORT} drop'"
+    );
+    for node in ["alpha", "beta"] {
+        cluster.on(node, &block);
+    }
+    let database = Database::add(test, cluster, 2, "");
+    let (cluster, (primary, replica)) = (&database.site.cluster, database.roles());
+    as_root(cluster, primary, SCHEMA).succeeds();
+    database.wait_until_whole();
+    database.wait_for_status(primary, "is NOT ENCRYPTED");
+    assert!(!database.connections(replica, PORT).is_empty());
+
+    // The replica has acknowledged rows that are only in its relay log when it is told to change.
+    let mut reader = database.session(replica);
+    reader.query("lock tables app.written read").unwrap();
+    database.under_load(|| {
+        for node in [primary, replica] {
+            cluster.on(node, "nft delete table inet cut");
+        }
+        WAIT.until("the direct connection has ended", || {
+            database.connections(replica, PORT).is_empty()
+        });
+        drop(reader);
+        database.wait_until_whole();
+        database.replication_port(replica);
+        database.wait_for_status(primary, "Nothing is wrong");
+        database.play(Fault::until_served(Kind::PowerLoss, primary));
+    });
+    database.assert_recovers();
+    database.assert_no_copy_was_replaced();
+}
+
+/// In maintenance, the agent does not stop waiting for the replica. So only that replica can end the hold.
+#[test]
+#[ignore = "slow: needs a lab"]
+fn a_cancelled_commit_is_answered_only_when_the_replica_has_it() {
+    let Some(database) = Database::up("a held answer of MariaDB", 2) else {
+        return;
+    };
+    let (cluster, (primary, replica)) = (&database.site.cluster, database.roles());
+    cluster.run("crm_attribute --name maintenance-mode --update true && crm_resource --wait");
+    let log_in = || Server::at(ADDRESS)?.log_in_as_writer();
+    let mut session = on_guest(&cluster.lab.dir(), log_in).unwrap();
+    let id = session.query("select connection_id()").unwrap().remove(0);
+    database.signal_server(replica, "STOP");
+    database.begin_waiting_commit(&mut session, INSERT);
+    WAIT.every_ms(20).until("the answers are held", || {
+        cluster
+            .on(primary, "nft list tables")
+            .contains("systole-hold")
+    });
+    database.ask_locally(primary, &format!("kill query {id}"));
+    WAIT.until("the primary has made the commit", || {
+        database.ask_locally(primary, LOOK_UP) == "1"
+    });
+    assert!(session.finish().is_err(), "the answer has arrived");
+
+    database.signal_server(replica, "CONT");
+    WAIT.until("the answer arrives", || session.finish().is_ok());
+    database.wait_for_answer(replica, LOOK_UP, "1");
+    cluster.run("crm_attribute --name maintenance-mode --delete");
+    database.assert_recovers();
+    database.assert_no_copy_was_replaced();
 }
 
 /// MariaDB reports success for such a commit, although no replica has it.
@@ -85,12 +177,11 @@ fn a_replica_that_lacks_a_cancelled_commit_is_not_promoted() {
         return;
     };
     let (primary, replica) = database.roles();
-    let [mut session, mut canceller] =
-        [(); 2].map(|()| database.log_in(ADDRESS, "writer").unwrap());
+    let mut session = database.log_in(ADDRESS, "writer").unwrap();
     let id = session.query("select connection_id()").unwrap().remove(0);
     database.break_link(replica, Loss::Everything);
     database.begin_waiting_commit(&mut session, INSERT);
-    canceller.query(&format!("kill query {id}")).unwrap();
+    database.ask_locally(primary, &format!("kill query {id}"));
     session.finish().unwrap();
 
     // No commit waits any more, and the replica believes that it is connected.
@@ -149,17 +240,16 @@ fn a_commit_returns_although_its_acknowledgement_is_lost() {
     };
     let (primary, replica) = database.roles();
     let fenced = database.site.cluster.fenced();
-    let (port, thread) = (
-        database.replication_port(replica),
-        database.dump_thread(replica, "id"),
-    );
+    let port = database.replication_port(replica);
+    let dump = "select id from information_schema.processlist where command = 'Binlog Dump'";
+    let thread = database.query(primary, dump).remove(0);
     let mut session = database.log_in(ADDRESS, "writer").unwrap();
     database.break_link(replica, Loss::Acknowledgements);
     database.begin_waiting_commit(&mut session, INSERT);
     database.wait_for_answer(replica, LOOK_UP, "1");
 
     // The connection ends on both sides, and the acknowledgement in its queue with it.
-    database.query(primary, &format!("kill {thread}"));
+    database.ask_locally(primary, &format!("kill {thread}"));
     let cluster = &database.site.cluster;
     cluster.on(replica, &format!("ss --kill sport = {port}"));
     database.mend_link(replica);

@@ -2,7 +2,7 @@
 
 use super::{
     ADDRESS, DISK, Database, Fault, Kind, WAIT, as_root,
-    links::{INSERT, LOOK_UP, Loss},
+    links::{INSERT, LOOK_UP, Loss, TUNNEL_PORT},
 };
 use std::time::Duration;
 use tests::writer::Pace;
@@ -151,7 +151,7 @@ fn a_former_primary_gets_back_the_transaction_that_it_has_truncated() {
     database.site.switch_on(&[primary]);
     database.wait_for_status(
         replica,
-        &format!("let {replica} reach port 3306 on {primary}"),
+        &format!("let {replica} reach port {TUNNEL_PORT} on {primary}"),
     );
     database.mend_link(replica);
     database.assert_recovers();
