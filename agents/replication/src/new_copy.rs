@@ -7,6 +7,8 @@ const FIRST_PAUSE_MS: u64 = 5_000;
 const LONGEST_PAUSE_MS: u64 = 600_000;
 /// So many new copies in a row may arrive without following the primary. Each one sets a whole database aside.
 const MOST_UNPROVEN_COPIES: u32 = 3;
+/// A new copy that fails sooner than this was futile. The cause may be a job that runs once a day.
+const PROBATION_MS: u64 = 2 * 86_400_000;
 
 /// What has become of a node's attempts to get a new copy. A clean-up by a person resets it to its default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,6 +18,8 @@ pub struct Attempts {
     setback: Option<Setback>,
     /// How many new copies have arrived since the node's copy last followed the primary.
     unproven_copies: u32,
+    /// When the last of those has arrived.
+    arrived_ms: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,7 +66,9 @@ impl Attempts {
 
     /// Notes the end of an attempt.
     pub fn note_end(&mut self, outcome: Outcome, now_ms: u64) {
-        self.unproven_copies += u32::from(outcome == Outcome::Replaced);
+        if outcome == Outcome::Replaced {
+            (self.unproven_copies, self.arrived_ms) = (self.unproven_copies + 1, now_ms);
+        }
         let count = self.setback.take().map_or(0, |last| last.count + 1);
         if let Outcome::Failed(text) = outcome {
             self.setback = Some(Setback {
@@ -76,6 +82,14 @@ impl Attempts {
     /// Notes that the copy follows the primary.
     pub fn note_following(&mut self) {
         *self = Self::default();
+    }
+
+    /// The same for a server whose new copy can follow at first, and then fail at the next write to something that it lacks.
+    pub fn note_following_at(&mut self, now_ms: u64) {
+        self.setback = None;
+        if now_ms >= self.arrived_ms + PROBATION_MS {
+            self.note_following();
+        }
     }
 }
 
@@ -99,6 +113,21 @@ mod tests {
         assert_eq!(pauses_s, [5, 10, 20, 40, 80, 160, 320, 600, 600]);
         attempts.note_end(Outcome::Abandoned, 0);
         assert_eq!(attempts.obstacle(0), None);
+    }
+
+    #[test]
+    fn a_copy_that_follows_only_for_a_while_was_futile() {
+        let after_three = |following_ms| {
+            let mut attempts = Attempts::default();
+            for copy in 0..3 {
+                attempts.note_end(Outcome::Replaced, copy * following_ms);
+                attempts.note_following_at((copy + 1) * following_ms);
+            }
+            attempts.obstacle(u64::MAX)
+        };
+        assert_eq!(after_three(15_000), Some(Obstacle::GivenUp));
+        assert_eq!(after_three(86_400_000), Some(Obstacle::GivenUp));
+        assert_eq!(after_three(PROBATION_MS), None);
     }
 
     #[test]
