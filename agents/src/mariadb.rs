@@ -9,6 +9,7 @@ mod binary_log;
 mod content;
 mod demotion;
 mod directory;
+mod durability;
 mod events;
 mod facts;
 mod instance;
@@ -18,6 +19,7 @@ mod options;
 mod peers;
 mod prepared;
 mod primary;
+mod problems;
 mod promotion;
 mod relay;
 mod replica;
@@ -29,9 +31,13 @@ mod shape;
 mod sql;
 mod state;
 mod survey;
+mod tables;
 mod transfer;
 
-pub use self::survey::{Survey, survey};
+pub use self::{
+    rules::tables::first_tables,
+    survey::{Survey, survey},
+};
 pub(crate) use instance::Instance;
 
 /// The agent's name in a configuration.
@@ -42,6 +48,9 @@ pub const ADOPTS: &str = "adopts";
 
 /// The parameter with the password of the account that the agent creates for replication.
 pub const PASSWORD: &str = "replication_password";
+
+/// The parameter by which a service keeps tables that are not InnoDB, and accepts that writes to them can be lost.
+pub const ACCEPT_LOSS: &str = "accept_loss";
 
 /// The data directory of the packaged server.
 pub const USUAL_DATADIR: &str = "/var/lib/mysql";

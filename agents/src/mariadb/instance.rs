@@ -6,7 +6,6 @@ use replication::{
 };
 
 use super::{
-    account,
     content::Content,
     directory::Directory,
     facts::Facts,
@@ -19,7 +18,7 @@ use super::{
     settings::Settings,
     sql::Session,
     state::{Run, State},
-    transfer,
+    tables, transfer,
 };
 use crate::{
     call::{self, Call, Failure},
@@ -238,6 +237,7 @@ impl Driver for Instance {
     fn work(action: &str, call: &Call) -> Option<Result<(), Failure>> {
         match action {
             new_copy::ACTION => Some(new_copy::work(call)),
+            tables::ACTION => Some(tables::work(call)),
             transfer::ACTION => Some(transfer::serve(call)),
             _ => None,
         }
@@ -300,6 +300,7 @@ impl Driver for Instance {
                 "make room there; remove binary logs only with PURGE BINARY LOGS, and never remove a relay log",
             ));
         }
+        self.add_lasting_problems(report)?;
         let set_aside = self.directory().set_aside();
         let newest = set_aside
             .iter()
@@ -466,12 +467,7 @@ impl Instance {
 
     /// Gives a server that answers what it needs in either role.
     pub(super) fn prepare(&mut self) -> Result<(), String> {
-        let may_have_lost_it = self.call.is_recurring();
-        if !self.state.run.has_account || may_have_lost_it && !account::exists(self.session()?)? {
-            let password = self.settings.password.clone();
-            account::create(self.session()?, &password)?;
-            self.state.run.has_account = true;
-        }
+        self.keep_account()?;
         if let Some(position) = self.directory().notes().and_then(|it| it.copied_at) {
             let position = super::sql::literal(&position);
             self.run(&[
@@ -482,7 +478,8 @@ impl Instance {
             comparison::note_new_copy::<Self>(&self.call);
             self.directory().note(|it| it.copied_at = None)?;
         }
-        Ok(server::restore_limits(self.session()?)?)
+        log(self.watch_tables());
+        self.restore_replica_settings()
     }
 
     /// The server that the agent has started, while it runs.

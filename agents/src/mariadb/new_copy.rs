@@ -6,6 +6,7 @@ use super::{
     directory::{Directory, NEW_COPY},
     instance::Instance,
     options::Options,
+    rules::succession,
     server::{self, Server},
     settings::{BACKUP, Settings, UNPACK, option},
     sql::Session,
@@ -19,7 +20,10 @@ use crate::{
     scratch::{self, Locked, now_ms},
 };
 use protocol::copies::Report;
-use replication::{Record, new_copy::Outcome};
+use replication::{
+    Record,
+    new_copy::{Attempts, Outcome},
+};
 use serde::{Deserialize, Serialize};
 use std::{
     io::Write as _,
@@ -59,6 +63,15 @@ pub(super) fn begin(
     (host, port): (String, u16),
     record: &Record,
 ) -> Result<Report, String> {
+    let last: Job = scratch::read(&job_file(call));
+    if last
+        .record
+        .parse()
+        .is_ok_and(|it| !succession::continues(&it, record))
+    {
+        // A new lineage replaces every copy, however well it has followed.
+        state.attempts = Attempts::default();
+    }
     let job = Job {
         host,
         port,

@@ -15,7 +15,6 @@ use super::{
         advice::Hints,
         gtid::Position,
     },
-    server::DURABILITY,
     state::Leading,
     transfer,
 };
@@ -168,30 +167,6 @@ impl Instance {
             self.facts()?.position,
             PATIENCE,
         ))
-    }
-
-    /// Undoes changes of the settings on which the promise rests. Commits may have passed the replicas meanwhile, so the standbys leave
-    /// the record first. Returns the next record if anything was changed.
-    fn restore_settings(&mut self, record: &Record) -> Result<Option<Record>, String> {
-        let columns = DURABILITY
-            .map(|(name, _)| format!("@@global.{name} AS {name}"))
-            .join(", ");
-        let rows = self
-            .session()?
-            .rows(&format!("SELECT {columns}"), in_seconds(6))?;
-        let is_changed =
-            |(name, value): &&(&str, &str)| rows.iter().any(|it| it.text(name) != *value);
-        let changed = Vec::from_iter(DURABILITY.iter().filter(is_changed));
-        if changed.is_empty() {
-            return Ok(None);
-        }
-        // The next steps switch the wait on again, with the restored settings.
-        let alone = self.take_steps(wait_any::release(record))?;
-        for (name, value) in changed {
-            eprintln!("somebody has changed {name}, which the agent sets back to {value}");
-            self.run(&[&format!("SET GLOBAL {name}={value}")])?;
-        }
-        Ok(alone)
     }
 
     /// Whether more replicas acknowledge than are logged in with the agent's account.

@@ -15,6 +15,8 @@ use super::{
     relay::Drained,
     replica::Occasion,
     rules::{
+        advice::Hints,
+        backlog::Backlog,
         gtid::Position,
         succession::{self, Primary},
     },
@@ -23,6 +25,7 @@ use super::{
 };
 use crate::{
     call::Failure,
+    cluster::Cluster,
     programs::{MOMENT, in_seconds},
     replicated::{Shell as _, wall_ms, worker},
     scratch::now_ms,
@@ -35,6 +38,10 @@ use std::{
 
 /// How long a successor waits for the answer of another copy.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// How long a successor applies its relay log before it looks whether the last primary is back.
+const DRAINING_S: u64 = 5;
+/// For this time after a failed promotion, a successor applies its relay log however long that takes.
+const GIVING_WAY_ONCE_MS: u64 = 600_000;
 
 /// What a successor still needs.
 pub(super) struct Need {
@@ -46,6 +53,7 @@ pub(super) struct Need {
 impl Instance {
     pub(super) fn take_over(&mut self) -> Result<(), Failure> {
         self.is_promotion = true;
+        let last = self.directory().notes().and_then(|it| it.record());
         if let Err(text) = self.become_primary() {
             if !self.is_primary() {
                 // Otherwise this copy might keep the best score, and no other would be tried.
@@ -56,7 +64,9 @@ impl Instance {
             return Err(text.into());
         }
         (self.state.has_crashed, self.state.failed_promotion) = (false, None);
-        let led = self.facts().and_then(|facts| self.report_promotion(&facts));
+        let was_primary = last.is_some_and(|it| self.me() == Ok(it.primary));
+        let facts = self.facts();
+        let led = facts.and_then(|facts| self.report_promotion(&facts, was_primary));
         led.unwrap_or_else(|text| eprintln!("{text}"));
         Ok(())
     }
@@ -74,10 +84,12 @@ impl Instance {
             return Ok(());
         }
         self.prepare()?;
+        // That may have found a setting under which the copy has left out writes.
+        self.refuse_divergence()?;
         // A reader's lock could keep the server from applying its relay log.
         self.disconnect_clients()?;
         let until = self.call.after_percent(80);
-        match self.drain(until)? {
+        match self.drain_or_give_way(&record, until)? {
             Drained::Fully => {}
             // A person has accepted whatever this copy lacks.
             _ if record.chooses(&me) => self.run(&["STOP SLAVE", "RESET SLAVE ALL"])?,
@@ -103,6 +115,41 @@ impl Instance {
                 Err(_) => thread::sleep(5 * MOMENT),
             }
         }
+    }
+
+    /// Has the relay log applied. If that takes long, and the primary has only crashed, the primary's own copy serves again sooner.
+    fn drain_or_give_way(&mut self, record: &Record, until: Instant) -> Result<Drained, String> {
+        // If the last primary does not start after all, the two promotions must not take turns.
+        let failed = self.state.failed_promotion.as_ref();
+        let has_failed = failed.is_some_and(|(_, at_ms)| now_ms() < at_ms + GIVING_WAY_ONCE_MS);
+        // A sealed record is that of a planned move.
+        let may_give_way = !has_failed && !record.is_sealed && record.primary != self.me()?;
+        loop {
+            let drained = self.drain(in_seconds(DRAINING_S).min(until))?;
+            if drained != Drained::Partly || Instant::now() >= until {
+                return Ok(drained);
+            }
+            let is_primary_ready = |cluster: &mut Cluster| {
+                let report = cluster.reports().remove(&record.primary);
+                report.is_some_and(|it| Hints::of(&it).is_candidate)
+            };
+            if may_give_way && self.fresh_cluster().is_ok_and(is_primary_ready) {
+                return Err(format!(
+                    "it needs long to apply its relay log, and the copy on {} has every commit",
+                    record.primary
+                ));
+            }
+        }
+    }
+
+    /// Measures how long this replica takes to apply what it receives.
+    pub(super) fn note_backlog(&mut self, facts: Option<&Facts>) {
+        let run = &mut self.state.run;
+        let (last, replay_end) = (run.backlog.take(), run.replay_end.as_ref());
+        run.backlog = facts.and_then(|facts| {
+            let received = facts.link.as_ref()?.received.as_ref().or(replay_end)?;
+            Backlog::after(last, received, &facts.applied, now_ms())
+        });
     }
 
     /// Starts the server of the last primary, or of a chosen copy, with all that it has in its log. Waits until the server answers.
@@ -237,9 +284,9 @@ impl Instance {
     }
 
     /// Starts the scheduled events, and tells the cluster of the new primary.
-    fn report_promotion(&mut self, facts: &Facts) -> Result<(), String> {
+    fn report_promotion(&mut self, facts: &Facts, was_primary: bool) -> Result<(), String> {
         let disabled = self.directory().notes().unwrap_or_default().disabled_events;
-        let started = events::enable(self.session()?, &disabled)
+        let started = events::take_over(self.session()?, &disabled, was_primary)
             .map_err(String::from)
             .and_then(
                 |()| match Options::read(&self.settings)?.is_on("event-scheduler") {

@@ -113,6 +113,7 @@ impl Instance {
             Found::Facts(first) => facts = Some(*first),
             _ => {}
         }
+        self.note_backlog(facts.as_ref());
         self.copy_disabled_events(record.as_ref())?;
         let (Some(record), true) = (&record, has_primary) else {
             return self.wait_for_primary(record.as_ref(), facts.is_some(), may_act);
@@ -244,7 +245,7 @@ impl Instance {
             };
             if state != State::CatchingUp {
                 self.state.has_crashed = false;
-                self.state.attempts.note_following();
+                self.state.attempts.note_following_at(now_ms());
             }
             let mut report = Report::of(state).with_lag(link.map_or(0, |it| it.unapplied_bytes));
             if state != State::CatchingUp && link.is_some_and(|it| it.delay_s >= STALE_S) {
@@ -606,6 +607,9 @@ impl Instance {
         }
         // A score that followed a draining relay log more closely would make the cluster decide anew all through a failover.
         let replay = match unapplied_bytes >= LAGGING_BYTES {
+            _ if self.state.run.backlog.as_ref().is_some_and(|it| it.is_slow) => {
+                Replay::HeldUp(LAGGING_BYTES)
+            }
             true => Replay::Moving(LAGGING_BYTES),
             false => Replay::Done,
         };
@@ -655,6 +659,8 @@ impl Instance {
             (Some(record), _) if record.primary == me => Score::of(Candidate {
                 was_primary: true,
                 has_crashed: self.state.has_crashed,
+                // A server with a full disk would not serve, so even a slow replica comes first.
+                is_outrun: self.directory().is_full(),
                 ..Candidate::default()
             }),
             (Some(record), Some(received)) if self.need(record, received)?.is_ok() => {

@@ -2,11 +2,14 @@
 
 pub(super) mod acknowledgers;
 pub(super) mod advice;
+pub(super) mod backlog;
 pub(super) mod checksums;
 pub(super) mod confirmations;
+pub(super) mod durability;
 pub(super) mod gtid;
 pub(super) mod prepared;
 pub(super) mod relay;
 pub(super) mod succession;
 pub(super) mod support;
 pub(super) mod suspects;
+pub(super) mod tables;

@@ -3,8 +3,9 @@
 use super::{
     directory::{Directory, RELAY_LOG, SOURCE_FILE},
     options::Options,
+    rules::durability,
     settings::{Settings, option},
-    sql::{LARGEST_PACKET_BYTES, Session},
+    sql::Session,
 };
 use crate::{
     programs::{self, Mishap, in_seconds},
@@ -25,40 +26,25 @@ use std::{
     time::Instant,
 };
 
-/// The settings on which the promise of a primary rests, with their values as the server shows them.
-pub(super) const DURABILITY: [(&str, &str); 6] = [
-    ("binlog_format", "ROW"),
-    ("sync_binlog", "1"),
-    ("innodb_flush_log_at_trx_commit", "1"),
-    ("rpl_semi_sync_master_wait_point", "AFTER_SYNC"),
-    // With these two, a commit never gives up waiting for a replica by itself.
-    ("rpl_semi_sync_master_wait_no_slave", "1"),
-    ("rpl_semi_sync_master_timeout", "18446744073709551615"),
-];
-
-/// The other options that override the option files.
+/// The options that override the option files, besides those of [`durability::list`].
 const FIXED: &[&str] = &[
     // A server starts as a replica of nobody. `read_only` does not bind administrators, but the second option does.
     "--read-only",
     "--transaction-read-only",
-    "--init-slave=SET SESSION TRANSACTION READ WRITE",
     "--skip-slave-start",
     "--event-scheduler=OFF",
     "--init-file=/dev/null",
     "--skip-networking=0",
+    // A running server does not show these two. They switch all syncs off, and decide unfinished commits without the binary log.
+    "--skip-debug-no-sync",
+    "--tc-heuristic-recover=OFF",
     // A probe of the port counts as an error, and a host with too many errors is locked out, with its replica.
     "--max-connect-errors=4294967295",
-    "--log-slave-updates",
-    "--gtid-strict-mode",
-    "--slave-skip-errors=OFF",
     "--rpl-semi-sync-master-enabled=0",
     "--rpl-semi-sync-slave-enabled=0",
     "--rpl-semi-sync-slave-kill-conn-timeout=1",
-    // The relay log has acknowledged commits, so it must outlast a crash, and be quick to search afterwards.
-    "--relay-log-recovery=0",
+    // The relay log must be quick to search after a crash.
     "--max-relay-log-size=16M",
-    "--sync-master-info=1",
-    "--sync-relay-log-info=1",
     // A replica that reconnects by itself after a silence can hang the primary. The agent reconnects it instead.
     "--slave-net-timeout=31536000",
 ];
@@ -126,26 +112,6 @@ impl Server {
     }
 }
 
-/// Sets what a server needs in either role, also if it has been running since before the agent was upgraded.
-///
-/// A replica must take the largest event that a primary can send. From MariaDB 11.4 on, a binary log does not expire until so many
-/// replicas have read it, and nobody reads that of a replica or of a lone primary.
-pub(super) fn restore_limits(session: &mut Session) -> Result<(), Mishap> {
-    let (packet, purge) = (
-        format!("@@global.slave_max_allowed_packet = {LARGEST_PACKET_BYTES}"),
-        "@@global.slave_connections_needed_for_purge = 0",
-    );
-    let query = format!("SELECT {packet} /*M!110400 AND {purge} */ AS is_set");
-    let rows = session.rows(&query, in_seconds(2))?;
-    match rows.iter().all(|it| it.text("is_set") == "1") {
-        true => Ok(()),
-        false => session.run(
-            &[&format!("SET {packet} /*M!110400 , {purge} */")],
-            in_seconds(2),
-        ),
-    }
-}
-
 /// Every server locks Aria's control file, however it was started.
 fn lock_holder(settings: &Settings) -> Option<Process> {
     let holder = settings.owner.run(|| {
@@ -192,9 +158,10 @@ pub(super) fn launch(settings: &Settings, me: &str, truncates: bool) -> Result<P
         option("datadir", &settings.datadir),
         option("socket", &socket),
     ]);
+    let durability = durability::list(settings.accepts_loss, None);
     command
         .args(FIXED)
-        .args(DURABILITY.map(|(name, value)| format!("--{name}={value}")));
+        .args(durability.iter().filter_map(|it| it.option(&options)));
     command.args([
         format!("--port={}", settings.port(&options)),
         format!("--server-id={}", new_id()?),
@@ -214,11 +181,15 @@ pub(super) fn launch(settings: &Settings, me: &str, truncates: bool) -> Result<P
     if options.value("bind-address").is_some_and(is_loopback) {
         command.arg("--bind-address=*");
     }
-    let log = open_log(settings, &settings.log(&options))?;
-    command
-        .arg("--skip-log-error")
-        .stdout(Stdio::null())
-        .stderr(log);
+    let log = settings.log(&options);
+    let messages = open_log(settings, &log)?;
+    // With the file's name, the server opens it anew after a rotation. If it could not open the file, it would lose all messages.
+    let append = || fs::OpenOptions::new().append(true).open(&log);
+    match settings.owner.run(append) {
+        Ok(_) => command.arg(option("log-error", &log)),
+        Err(_) => command.arg("--skip-log-error"),
+    };
+    command.stdout(Stdio::null()).stderr(messages);
     let child = settings
         .owner
         .spawn(programs::in_own_session(&mut command))?;

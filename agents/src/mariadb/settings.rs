@@ -1,6 +1,8 @@
 //! The agent's parameters.
 
-use super::{ADOPTS, PASSWORD, directory::Directory, options::Options, rules::support};
+use super::{
+    ACCEPT_LOSS, ADOPTS, PASSWORD, directory::Directory, options::Options, rules::support,
+};
 use crate::{
     call::{Call, Failure},
     programs::{Owner, in_seconds},
@@ -36,6 +38,7 @@ pub(super) struct Settings {
     pub(super) password: String,
     pub(super) copy_port: u16,
     pub(super) adopts: Nodes,
+    pub(super) accepts_loss: bool,
     binary: Option<PathBuf>,
     config: Option<PathBuf>,
     socket: Option<PathBuf>,
@@ -81,6 +84,7 @@ impl Settings {
             password: parameter(PASSWORD).unwrap_or_default().to_owned(),
             copy_port: port("copy_port")?.unwrap_or(USUAL_COPY_PORT),
             adopts: adopts.map(str::to_owned).collect(),
+            accepts_loss: parameter(ACCEPT_LOSS).and_then(cib::value::boolean) == Some(true),
             binary: path("binary")?,
             config: path("config")?,
             socket: path("socket")?,
@@ -93,6 +97,13 @@ impl Settings {
         if !PASSWORD_LENGTHS.contains(&self.password.len()) {
             let (least, most) = PASSWORD_LENGTHS.into_inner();
             let text = format!("the parameter {PASSWORD} must have {least} to {most} characters");
+            return Err(Failure::new(OcfCode::ErrConfigured, text));
+        }
+        if call
+            .parameter(ACCEPT_LOSS)
+            .is_some_and(|it| cib::value::boolean(it).is_none())
+        {
+            let text = format!("the parameter {ACCEPT_LOSS} must be true or false");
             return Err(Failure::new(OcfCode::ErrConfigured, text));
         }
         let last = Directory::of(self).notes().and_then(|it| it.record());
@@ -192,7 +203,11 @@ impl Settings {
     pub(super) fn log(&self, options: &Options) -> PathBuf {
         let configured = options.value("log-error").map(|it| self.datadir.join(it));
         let log = self.logfile.clone().or(configured);
-        log.unwrap_or_else(|| self.beside("log"))
+        match log.unwrap_or_else(|| self.beside("log")) {
+            // The server does the same.
+            log if log.extension().is_none() => log.with_extension("err"),
+            log => log,
+        }
     }
 
     /// The path of the data directory, with an ending.

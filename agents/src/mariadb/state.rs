@@ -1,10 +1,11 @@
 //! What the agent remembers from one operation to the next, until the node boots.
 
-use super::rules::{acknowledgers::Wait, gtid::Position, prepared::Differences};
+use super::rules::{acknowledgers::Wait, backlog::Backlog, gtid::Position, prepared::Differences};
 use crate::{listening::Addresses, scratch::Remembered};
 use process::remains::Process;
 use replication::{Nodes, new_copy::Attempts};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -42,6 +43,12 @@ pub(super) struct Run {
     /// The server has left the last question unanswered.
     pub(super) is_silent: bool,
     pub(super) has_account: bool,
+    pub(super) account_failure: Option<String>,
+    /// The server has run with a setting under which it does not sync, and its logs have not been synced since.
+    pub(super) is_unsynced: bool,
+    /// The unsafe settings that the running server cannot change, each with words for the status.
+    pub(super) unrestored: BTreeMap<String, String>,
+    pub(super) backlog: Option<Backlog>,
     /// When the copy could last have been promoted.
     pub(super) current_at_ms: Option<u64>,
     /// It is present while the server is the primary.

@@ -4,17 +4,15 @@ use super::{
     USUAL_DATADIR,
     directory::{Content, Directory},
     options::Options,
+    rules::tables::Table,
     server::Server,
     settings::Settings,
     sql::Session,
+    tables,
 };
 use crate::programs::in_seconds;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-const UNSAFE_TABLES: &str = "SELECT CONCAT(table_schema, '.', table_name, ' (', engine, ')') AS name FROM information_schema.tables \
-     WHERE engine <> 'InnoDB' AND table_type <> 'VIEW' \
-     AND table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') ORDER BY 1";
 
 /// The MariaDB of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,8 +36,19 @@ pub struct Survey {
     pub source_id: Option<u32>,
     /// The host and the port of that primary.
     pub source: Option<String>,
-    /// The tables of a server that answers whose engine can lose commits in a crash, each with its engine.
+    /// The tables that are not InnoDB, each with its engine.
     pub unsafe_tables: Vec<String>,
+    /// The statements that convert those tables.
+    pub conversions: Vec<String>,
+    /// The parameters accept that writes to those tables can be lost.
+    pub accepts_loss: bool,
+}
+
+impl Survey {
+    fn note_tables(&mut self, tables: &[Table]) {
+        self.unsafe_tables = tables.iter().map(Table::label).collect();
+        self.conversions = tables.iter().map(Table::conversion).collect();
+    }
 }
 
 /// Looks at the server that the agent would run with these parameters. Without a `datadir`, the server's option files name it.
@@ -82,7 +91,10 @@ fn fill(survey: &mut Survey, parameters: &BTreeMap<String, String>) -> Result<()
     let server = Server::find(&settings, None);
     survey.is_running = server.is_some();
     settings.check_node(false)?;
+    survey.accepts_loss = settings.accepts_loss;
+    let tables = tables::find(&settings)?;
     let Some(server) = server else {
+        survey.note_tables(&tables);
         return Ok(());
     };
     let socket = Some(server.socket()).filter(|it| it.is_absolute());
@@ -109,7 +121,9 @@ fn fill(survey: &mut Survey, parameters: &BTreeMap<String, String>) -> Result<()
             link.text("Master_Port")
         ));
     }
-    let tables = session.rows(UNSAFE_TABLES, until)?;
-    survey.unsafe_tables = tables.iter().map(|it| it.text("name").to_owned()).collect();
+    let named = tables
+        .iter()
+        .map(|it| tables::with_real_names(&mut session, it));
+    survey.note_tables(&named.collect::<Result<Vec<_>, _>>()?);
     Ok(())
 }

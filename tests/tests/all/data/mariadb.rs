@@ -1,14 +1,18 @@
 //! Tests the template `mariadb` with Debian's server. The judge is a client that notes every row whose commit was acknowledged.
 
 mod adoption;
+mod backlog;
 mod comparison;
 mod divergence;
+mod durability;
+mod events;
 mod faults;
 mod links;
 mod options;
 mod recovery;
 mod replicas;
 mod series;
+mod tables;
 
 use super::redis_upgrade::{UPGRADE, of_last_release};
 use super::{ADDRESS, Site, WAIT};
@@ -301,7 +305,10 @@ impl Database {
 
     /// Returns the data directories that a node has set aside for a new copy.
     fn set_aside(&self, node: &str) -> Vec<String> {
-        let names = self.site.cluster.on(node, &format!("ls -d {DATA}*"));
+        let names = self
+            .site
+            .cluster
+            .on(node, &format!("printf '%s\\n' {DATA}*"));
         let is_set_aside = |name: &&str| name.contains(".set-aside-");
         Vec::from_iter(names.lines().filter(is_set_aside).map(str::to_owned))
     }

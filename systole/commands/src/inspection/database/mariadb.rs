@@ -5,7 +5,6 @@ pub(super) mod adoption;
 use super::{Database, FirstPrimary, NewResource, NodeData, Outlook, Paths, Verdict};
 use crate::{
     inspection::{
-        durability::warning,
         inventory::{Kind, Remark, Taker},
         machine::Unit,
         need::Need,
@@ -20,8 +19,6 @@ use std::path::{Path, PathBuf};
 /// The option files of Debian, and those of the RPM packages.
 const OPTION_FOLDERS: [&str; 2] = ["/etc/mysql", "/etc/my.cnf.d"];
 const OPTION_FILE: &str = "/etc/my.cnf";
-/// The most tables that a warning names.
-const NAMED_TABLES: usize = 10;
 
 pub(super) struct Mariadb;
 
@@ -88,11 +85,7 @@ impl Database for Mariadb {
         data: &mut NodeData,
     ) -> Outlook {
         let survey = mariadb::survey(&resource.need.parameters);
-        let remarks = [
-            refusal(&survey),
-            second_owner(resource.need, needs),
-            unsafe_tables(&survey),
-        ];
+        let remarks = [refusal(&survey), second_owner(resource.need, needs)];
         for remark in remarks.into_iter().flatten() {
             taker.remark(remark);
         }
@@ -141,38 +134,4 @@ fn second_owner(new: &Need, all: &[Need]) -> Option<Remark> {
         what: format!("the resource {} already has the data directory {}", other.id, own.display()),
         next: "give a second service its own option file with --config, which names another datadir, port and socket".to_owned(),
     })
-}
-
-fn unsafe_tables(survey: &Survey) -> Option<Remark> {
-    let tables = &survey.unsafe_tables;
-    let named = Vec::from_iter(tables.iter().take(NAMED_TABLES).map(String::as_str)).join(", ");
-    let named = match tables.len().saturating_sub(NAMED_TABLES) {
-        0 => named,
-        more => format!("{named} and {more} more"),
-    };
-    (!tables.is_empty()).then(|| {
-        warning(
-            format!("a crash or a failover can lose writes to these tables, because their engine is not InnoDB: {named}"),
-            "convert each table on the primary: ALTER TABLE name ENGINE=InnoDB",
-        )
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_first_tables_with_another_engine_are_named() {
-        let with = |count: usize| {
-            let mut survey = Survey::default();
-            survey
-                .unsafe_tables
-                .extend((0..count).map(|n| format!("shop.t{n} (MyISAM)")));
-            unsafe_tables(&survey).map(|it| it.what)
-        };
-        assert_eq!(with(0), None);
-        assert!(with(1).unwrap().ends_with("not InnoDB: shop.t0 (MyISAM)"));
-        assert!(with(12).unwrap().ends_with("shop.t9 (MyISAM) and 2 more"));
-    }
 }

@@ -59,8 +59,14 @@ fn a_running_pair_is_adopted_with_its_primary_and_its_data() {
         as_root(&cluster, replica, "select n from app.old").text == "7\n"
     });
 
+    let add = format!(
+        "systole service add db --template mariadb --config {CONFIG} --address {ADDRESS} --yes"
+    );
+    let conversion = "ALTER TABLE `app`.`old` ENGINE=InnoDB ROW_FORMAT=DYNAMIC";
+    let refusal = cluster.lab.sh(replica, &add);
+    refusal.ends(78, &["app.old (MyISAM)", conversion]);
+    as_root(&cluster, primary, conversion).succeeds();
     let database = Database::add(test, cluster, 2, "");
-    assert_has(&database.site.added, "app.old (MyISAM)");
     database.assert_recovers();
     assert_eq!(database.primary(), primary);
     database.under_load(|| database.play(Fault::until_served(Kind::PowerLoss, primary)));
@@ -106,6 +112,29 @@ fn a_second_database_is_not_overwritten() {
     let before = files();
     assert_refused();
     assert_eq!(files(), before);
+}
+
+#[test]
+#[ignore = "slow: needs a lab"]
+fn a_memory_table_of_a_stopped_server_needs_consent() {
+    let test = "a stopped MariaDB with a MEMORY table";
+    let Some(cluster) = lab(test, 2) else {
+        return;
+    };
+    start_by_hand(&cluster, "alpha", 1);
+    let fill = format!("{SCHEMA}; create table app.sessions (n int) engine=MEMORY; shutdown");
+    as_root(&cluster, "alpha", &fill).succeeds();
+    WAIT.until("the server has ended", || {
+        cluster.lab.sh("alpha", "pgrep --exact mariadbd").code == Some(1)
+    });
+    let add = format!(
+        "systole service add db --template mariadb --config {CONFIG} --address {ADDRESS} --yes"
+    );
+    let refusal = cluster.lab.sh("beta", &add);
+    refusal.ends(78, &["app.sessions (MEMORY)", "-p accept_loss=true"]);
+    let database = Database::add(test, cluster, 2, "-p accept_loss=true");
+    assert_has(&database.site.added, "app.sessions (MEMORY)");
+    database.assert_recovers();
 }
 
 /// Both copies still have the same GTID position.

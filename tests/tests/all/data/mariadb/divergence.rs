@@ -58,7 +58,8 @@ fn a_replica_on_which_root_has_insisted_on_writing_gets_a_new_copy() {
 #[test]
 #[ignore = "slow: needs a lab"]
 fn a_former_primary_with_an_unreplicated_write_to_aria_gets_a_new_copy() {
-    let Some(database) = Database::up("an Aria table of MariaDB", 2) else {
+    let options = "-p accept_loss=true";
+    let Some(database) = Database::with_options("an Aria table of MariaDB", 2, options) else {
         return;
     };
     let create = "create table app.notes (note text) engine=Aria";

@@ -1,13 +1,13 @@
 //! Tests that the site's options cannot leave a replica incomplete.
 
 use super::{
-    DATA, Database, SETTINGS, as_root,
+    DATA, Database, SETTINGS, WAIT, address_of, as_root,
     links::{INSERT, LOOK_UP},
     recovery::{LARGE_CHANGE, LARGE_ROW},
 };
 
 impl Database {
-    fn add_options(&self, lines: &str) {
+    pub(super) fn add_options(&self, lines: &str) {
         let lab = &self.site.cluster.lab;
         lab.share("my.cnf", &format!("{SETTINGS}{lines}\n"));
     }
@@ -68,4 +68,44 @@ fn a_running_replica_takes_large_events_and_lets_its_logs_expire() {
     database.wait_for_answer(replica, "select @@slave_max_allowed_packet", "1073741824");
     let keeping = "show variables where variable_name = 'slave_connections_needed_for_purge' and value <> '0'";
     assert_eq!(database.query(replica, keeping), [""; 0]);
+}
+
+/// The server prefers an anonymous account with an exact host to a named one for all hosts.
+#[test]
+#[ignore = "slow: needs a lab"]
+fn neither_anonymous_accounts_nor_a_history_of_passwords_shut_the_agents_out() {
+    let Some(database) = Database::up("the accounts of MariaDB", 2) else {
+        return;
+    };
+    let (cluster, (primary, replica)) = (&database.site.cluster, database.roles());
+    database.add_options("plugin_load_add = password_reuse_check");
+    for node in [primary, replica] {
+        let anonymous = format!(
+            "create user ''@'{}' identified by 'other'",
+            address_of(node)
+        );
+        as_root(cluster, primary, &anonymous).succeeds();
+    }
+    for _ in 0..2 {
+        database.service("restart db");
+        database.assert_recovers();
+    }
+    database.assert_no_copy_was_replaced();
+}
+
+#[test]
+#[ignore = "slow: needs a lab"]
+fn the_server_opens_its_log_again_after_a_rotation() {
+    const LOG: &str = "/run/node/server-log/mariadb.log";
+    let Some(database) = Database::up("the rotated log of MariaDB", 2) else {
+        return;
+    };
+    let (cluster, primary) = (&database.site.cluster, database.primary());
+    cluster.on(primary, &format!("mv {LOG} {LOG}.1"));
+    as_root(cluster, primary, "flush local error logs").succeeds();
+    assert!(database.log_in(&address_of(primary), "mistyped").is_err());
+    WAIT.until("the new file has the message", || {
+        let search = format!("grep mistyped {LOG}");
+        cluster.lab.sh(primary, &search).code == Some(0)
+    });
 }

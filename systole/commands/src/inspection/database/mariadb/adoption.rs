@@ -4,7 +4,7 @@ use crate::{
     inspection::database::{Adoption, Verdict},
     inspection::findings::Finding,
 };
-use ocf_agents::mariadb::{ADOPTS, Survey};
+use ocf_agents::mariadb::{ACCEPT_LOSS, ADOPTS, Survey, first_tables};
 use serde::{Deserialize, Serialize};
 
 /// The server of a new resource on one node.
@@ -56,6 +56,7 @@ pub(super) fn judge(nodes: &[Node]) -> Verdict {
         others.partition(|it| primary.is_some_and(|primary| it.1.follows(primary.1)));
     if let Some(primary) = primary {
         findings.extend(of_primary(primary));
+        findings.extend(of_tables(primary));
         findings.extend(of_former_replica(primary, nodes));
         findings.extend(others.iter().filter_map(|other| of_other(*other, primary)));
     }
@@ -110,6 +111,33 @@ fn of_primary(primary: Node) -> Option<Finding> {
             "if that primary is on a node, name that node with --from; or else end the writes there, let {node} catch up, and run on {node}: STOP SLAVE; RESET SLAVE ALL"
         ),
     );
+    Some(on(&[primary], finding))
+}
+
+/// Only the first primary's tables count, because all other data is replaced.
+fn of_tables(primary: Node) -> Option<Finding> {
+    let (node, survey) = (primary.0, &primary.1.survey);
+    if survey.unsafe_tables.is_empty() {
+        return None;
+    }
+    let what = format!(
+        "A crash or a failover can lose writes to these tables on {node}, because they are not InnoDB: {}.",
+        first_tables(&survey.unsafe_tables)
+    );
+    // The command of release 0.7.0 on that node names only the tables.
+    let statements = match survey.conversions.is_empty() {
+        true => "ALTER TABLE name ENGINE=InnoDB".to_owned(),
+        false => survey.conversions.join("; "),
+    };
+    let finding = match survey.accepts_loss {
+        true => Finding::warning(what, format!("nothing, because {ACCEPT_LOSS} accepts that")),
+        false => Finding::failure(
+            what,
+            format!(
+                "accept that with -p {ACCEPT_LOSS}=true, or convert the tables in the running server on {node}: {statements}"
+            ),
+        ),
+    };
     Some(on(&[primary], finding))
 }
 
@@ -209,7 +237,8 @@ fn on(nodes: &[Node], finding: Finding) -> Finding {
 mod tests {
     use super::*;
 
-    /// A node's server in words: `data`, `copy` of an earlier service whose primary was b, `id=N` if it runs, `source=N` if it is a replica, and `version=V`.
+    /// A node's server in words: `data`, `copy` of an earlier service whose primary was b, `id=N` if it runs, `source=N` if it is a replica, `version=V`,
+    /// and `myisam` for such a table, whose loss may be `accepted`.
     fn server(words: &str, chosen: Option<&str>) -> Server {
         let value = |name: &str| {
             words
@@ -224,6 +253,10 @@ mod tests {
         survey.source = survey.source_id.map(|id| format!("192.0.2.{id}:3306"));
         survey.version = value("version").map(str::to_owned);
         survey.last_record = words.contains("copy").then(|| (1, "b".to_owned()));
+        if words.contains("myisam") {
+            survey.unsafe_tables = vec!["shop.notes (MyISAM)".to_owned()];
+        }
+        survey.accepts_loss = words.contains("accepted");
         Server {
             chosen_node: chosen.map(str::to_owned),
             survey,
@@ -304,6 +337,17 @@ mod tests {
         assert_eq!(verdict(&pair, None), "refuses a b");
         assert_eq!(verdict(&pair, Some("b")), "primary b, warns a");
         assert_eq!(verdict(&pair, Some("a")), "primary a, refuses a, warns b");
+    }
+
+    #[test]
+    fn tables_of_the_first_primary_that_are_not_innodb_need_consent() {
+        assert_eq!(verdict(&["data myisam", ""], None), "primary a, refuses a");
+        assert_eq!(
+            verdict(&["data myisam accepted", ""], None),
+            "primary a, warns a"
+        );
+        let pair = ["data id=1", "data id=2 source=1 myisam"];
+        assert_eq!(verdict(&pair, None), "primary a, adopts b");
     }
 
     #[test]
