@@ -8,6 +8,7 @@ mod durability;
 mod events;
 mod faults;
 mod links;
+mod manual;
 mod options;
 mod recovery;
 mod replicas;
