@@ -5,11 +5,11 @@ use std::{thread, time::Duration};
 
 /// Tables with each kind of key, some with several pieces, and whatever need not be equal.
 const TABLES: &str = "use app;
-    create table stock (id int primary key, count int, note text, twice int as (count * 2)) select seq as id, 0 as count from seq_1_to_25000;
+    create table stock (id int primary key, count int, note text, twice int as (count * 2)) select seq as id, 0 as count from seq_1_to_10100;
     create table names (name varchar(20) collate utf8mb4_unicode_ci, day datetime(3), tag binary(2), primary key (name, day, tag))
         charset utf8mb4 select concat(elt(seq % 3 + 1, 'é''', 'E', 'z'), seq % 7) as name, now(3) + interval seq second as day,
-        unhex('ff00') as tag from seq_1_to_12000;
-    create table journal (n int, what float, at timestamp, place point) select seq as n, rand() as what, now() as at, point(1, 2) as place from seq_1_to_5000;
+        unhex('ff00') as tag from seq_1_to_10100;
+    create table journal (n int, what float, at timestamp, place point) select seq as n, rand() as what, now() as at, point(1, 2) as place from seq_1_to_100;
     create table kinds (kind enum('b', 'a') primary key, `odd``name` blob); insert into kinds values ('a', null), ('b', 'x');
     create table history (id uuid primary key, n int) with system versioning; insert into history values (uuid(), 0);
     create table queue (id int primary key);
@@ -20,7 +20,7 @@ const TABLES: &str = "use app;
 
 /// Rows that never rest, rows that come and go, and a table that does.
 const WRITES: [&str; 8] = [
-    "update app.stock set count = count + 1 where id in (1, 12000)",
+    "update app.stock set count = count + 1 where id in (1, 10050)",
     "update app.stock set count = 1 - count where id = 2",
     "insert into app.queue values (1)",
     "insert into app.journal (n) values (nextval(app.numbers))",
@@ -48,9 +48,11 @@ impl Database {
         });
     }
 
-    /// A clean-up has the next comparison begin soon.
+    /// A probe has the next comparison begin soon.
     fn compare_anew(&self) {
-        self.site.cluster.run("systole service cleanup db");
+        self.site
+            .cluster
+            .run("crm_resource --refresh --resource db && crm_resource --wait");
     }
 }
 
@@ -79,7 +81,7 @@ fn the_comparison_finds_changed_rows_and_is_not_misled_by_writes() {
 
     let changes = [
         (
-            "update app.stock set note = '' where id = 12001",
+            "update app.stock set note = '' where id = 10051",
             "the rows of the table `app`.`stock`",
         ),
         (
