@@ -33,9 +33,9 @@ pub(crate) const MOMENT: Duration = Duration::from_millis(10);
 pub(crate) struct Owner {
     pub(crate) uid: u32,
     pub(crate) gid: u32,
-    name: String,
+    pub(crate) name: String,
     groups: Vec<Gid>,
-    home: PathBuf,
+    pub(crate) home: PathBuf,
 }
 
 /// Why a program has no result.

@@ -16,6 +16,7 @@ use super::{
         replay::{Replay, Sample},
         synchronous,
     },
+    sensor::Sensor,
     server::{self, Facts, Server},
     settings::{self, Settings},
     state::{Locked, Phase, State, now_ms},
@@ -26,7 +27,12 @@ use crate::{
     hang::{self, Activity},
     interfaces,
     programs::{self, Mishap, Owner, in_seconds},
-    replicated::{self, Driver, Remarks, Shell as _, log, silence},
+    replicated::{
+        self, Driver, Remarks, Shell as _,
+        guard::{self, Guard},
+        log, silence,
+        ways::{Endpoint, Way},
+    },
 };
 use ocf_runner::OcfCode;
 use protocol::copies::{self, Advice, Report};
@@ -54,6 +60,8 @@ pub(crate) struct Instance {
     pub(super) notes: Vec<Advice>,
     /// How a primary that answers has been stuck for the `hang_timeout`, if it has.
     pub(super) stuck: Option<&'static str>,
+    /// The last login through the tunnel has failed for its password, which would not do for the direct way either.
+    pub(super) is_password_wrong: bool,
     cluster: Option<Cluster>,
 }
 
@@ -91,7 +99,7 @@ fn clean_until(call: &Call, has_failed: bool) -> Instant {
 impl Driver for Instance {
     type State = State;
     type Hints = Hints;
-    type Duty = replicated::unwritten::Unwritten;
+    type Duty = Guard<Sensor>;
     type Content = replicated::unwritten::Unwritten;
 
     const ENTRANCE: (&str, u16) = ("postgresql_t", 113);
@@ -109,6 +117,7 @@ impl Driver for Instance {
             problems: Vec::new(),
             notes: Vec::new(),
             stuck: None,
+            is_password_wrong: false,
             cluster: None,
         })
     }
@@ -125,12 +134,17 @@ impl Driver for Instance {
         Process::with_id(self.server.postmaster()?.pid)
     }
 
-    fn endpoint(&mut self) -> Option<replicated::ways::Endpoint> {
-        None
+    fn endpoint(&mut self) -> Option<Endpoint> {
+        self.own_endpoint()
     }
 
-    fn direct_way(&mut self, _: &str) -> Option<replicated::ways::Way> {
-        None
+    fn direct_way(&mut self, node: &str) -> Option<Way> {
+        let port = Some(self.record().ok()??.port).filter(|port| *port != 0)?;
+        self.way_to(node, port).ok()
+    }
+
+    fn log_in(&mut self, direct: &Way, way: &Way) -> Result<(), String> {
+        self.try_logins(direct, way)
     }
 
     fn validate(call: &Call) -> Result<(), Failure> {
@@ -230,6 +244,7 @@ impl Driver for Instance {
                     full.unwrap_or_default()
                 ));
                 self.state.has_crashed = true;
+                self.end_guard();
                 // The record must be true before another copy is promoted.
                 log(replicated::withdraw(&self.call).and_then(|()| self.record().map(drop)));
                 return Ok(OcfCode::NotRunning);
@@ -282,6 +297,7 @@ impl Driver for Instance {
             self.state.has_crashed = has_failed;
             let last = (!stays && !has_failed).then(|| self.server.facts(in_seconds(2)));
             self.server.stop(clean_until(&self.call, has_failed))?;
+            self.end_guard();
             (self.state.phase, self.state.is_promoting) = (Phase::Idle, false);
             if !has_failed {
                 self.state.demoted_ms = Some(now_ms());
@@ -432,6 +448,11 @@ impl Driver for Instance {
 }
 
 impl Instance {
+    /// The server takes no commits, or no longer does.
+    pub(super) fn end_guard(&self) {
+        guard::end::<Self, _>(&self.call);
+    }
+
     /// The result for a server that does not answer. Without a `hang_timeout`, that is always a failure.
     fn silence(&mut self, text: &str) -> Failure {
         let is_primary = self.is_primary();

@@ -12,6 +12,7 @@ use super::{
         slots,
         synchronous::{self, Sender, Sight},
     },
+    sensor::Access,
     server::Facts,
     slots::AWAITED_SLOTS,
     state::{Phase, now_ms},
@@ -20,7 +21,7 @@ use crate::{
     call::Failure,
     hang::Activity,
     programs::{MOMENT, in_seconds},
-    replicated::{Driver as _, Shell as _, silence, wall_ms},
+    replicated::{Driver as _, Shell as _, guard, log, silence, wall_ms},
 };
 use protocol::copies::{Advice, Report, State};
 use std::{
@@ -250,6 +251,7 @@ impl Instance {
     /// the standbys that commits are waiting for.
     pub(super) fn lead(&mut self, stopped: &Nodes, patience: Duration) -> Result<(), String> {
         let (began, mut progress, mut looks) = (Instant::now(), Progress::default(), 0);
+        log(self.guard());
         loop {
             // The record comes first: a standby that changes its data after the look has changed the record too.
             let (me, record, look) = (self.me()?, self.record()?, self.look()?);
@@ -295,6 +297,14 @@ impl Instance {
             thread::sleep(2 * MOMENT);
             self.cluster()?.refresh()?;
         }
+    }
+
+    /// Has the relay hold back the server's answers whenever the standbys are silent.
+    fn guard(&mut self) -> Result<(), String> {
+        let port = self.server.postmaster().ok_or("PostgreSQL has ended")?.port;
+        let problem = guard::begin(self, Access::to(&self.server.settings), port)?;
+        self.problems.extend(problem);
+        Ok(())
     }
 
     /// Takes the next step, given what the server says and where its last checkpoint is. Returns whether all required standbys are streaming, and whether more steps are to come.

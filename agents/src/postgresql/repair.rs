@@ -48,6 +48,7 @@ struct News {
 /// The primary, as far as a repair needs it. The fields are those of [`Repair`].
 pub(super) struct Source {
     pub(super) connection: String,
+    pub(super) behind_tunnel: Option<(String, u16)>,
     pub(super) slot: String,
     pub(super) system: u64,
     pub(super) log_place: Option<PathBuf>,
@@ -64,6 +65,7 @@ pub(super) fn begin(
     state.repair = Some(Repair {
         remedy,
         connection: source.connection,
+        behind_tunnel: source.behind_tunnel,
         slot: source.slot,
         system: source.system,
         log_place: source.log_place,
@@ -113,10 +115,13 @@ pub(super) fn work(call: &Call) -> Result<(), Failure> {
     let Some(repair) = repair.filter(|it| worker::is_caller(it.worker)) else {
         return Ok(());
     };
+    let mut server = Server {
+        settings: Settings::of(call)?,
+    };
+    let primary = repair.behind_tunnel.as_ref();
+    server.look_up_password(primary.map(|(host, port)| (&**host, *port)));
     let mut worker = Worker {
-        server: Server {
-            settings: Settings::of(call)?,
-        },
+        server,
         repair,
         news: News::default(),
         file: state::file(call, ACTION),

@@ -2,6 +2,7 @@
 
 pub(super) mod advice;
 pub(super) mod archive;
+pub(super) mod commits;
 pub(super) mod comparison;
 pub(super) mod connection;
 pub(super) mod copy;

@@ -170,6 +170,37 @@ pub(super) struct Postmaster {
     pub(super) status: String,
 }
 
+impl Postmaster {
+    /// Reads the file, which a server that has crashed leaves behind.
+    pub(super) fn read(data: &Path, owner: &Owner) -> Option<Self> {
+        let bytes = owner.read(&data.join("postmaster.pid")).ok()?;
+        let text = String::from_utf8_lossy(&bytes);
+        let line = |number: usize| text.lines().nth(number).unwrap_or_default().trim();
+        let host = [line(4), line(5)].into_iter().find(|host| !host.is_empty());
+        Some(Self {
+            pid: line(0).parse().ok()?,
+            started_s: line(2).parse().unwrap_or(0),
+            port: line(3).parse().unwrap_or(0),
+            host: host.unwrap_or_default().replace('*', "localhost"),
+            status: line(7).to_owned(),
+        })
+    }
+
+    /// The connection string for one of its databases.
+    pub(super) fn connection(&self, database: &str) -> String {
+        let port = self.port.to_string();
+        connection::written([("host", &*self.host), ("port", &port), ("dbname", database)])
+    }
+}
+
+/// Has `psql` connect with the settings of the agent's sessions, print only values, and end at the first error.
+pub(super) fn begin_session(psql: &mut Command, data: &Path, connection: &str) {
+    let is_new = settings::version(data).is_some_and(|version| version >= 17);
+    let newer = if is_new { NEWER_SESSION } else { "" };
+    psql.env("PGOPTIONS", format!("{SESSION} {newer}"));
+    psql.args(["-XAtqw", "-v", "ON_ERROR_STOP=1", "-d", connection]);
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Server {
     pub(super) settings: Settings,
@@ -182,18 +213,9 @@ impl Server {
     }
 
     pub(super) fn postmaster(&self) -> Option<Postmaster> {
-        let text = Directory::of(&self.settings).text("postmaster.pid");
-        let line = |number: usize| text.lines().nth(number).unwrap_or_default().trim();
-        let pid = line(0).parse().ok()?;
-        let host = [line(4), line(5)].into_iter().find(|host| !host.is_empty());
-        let runs =
-            is_of(pid, &self.settings.data, self.settings.only_user()) && !programs::is_doomed(pid);
-        runs.then(|| Postmaster {
-            pid,
-            started_s: line(2).parse().unwrap_or(0),
-            port: line(3).parse().unwrap_or(0),
-            host: host.unwrap_or_default().replace('*', "localhost"),
-            status: line(7).to_owned(),
+        let Settings { data, owner, .. } = &self.settings;
+        Postmaster::read(data, owner).filter(|it| {
+            is_of(it.pid, data, self.settings.only_user()) && !programs::is_doomed(it.pid)
         })
     }
 
@@ -202,9 +224,7 @@ impl Server {
         let postmaster = self.postmaster();
         let postmaster =
             postmaster.ok_or(Mishap::Failed("the server is not running".to_owned()))?;
-        let (host, port) = (postmaster.host, postmaster.port.to_string());
-        let connection =
-            connection::written([("host", &*host), ("port", &port), ("dbname", "postgres")]);
+        let connection = postmaster.connection("postgres");
         self.psql(self.command("psql"), &connection, statements, until)
     }
 
@@ -226,10 +246,7 @@ impl Server {
         statements: &[&str],
         until: Instant,
     ) -> Result<String, Mishap> {
-        let is_new = settings::version(&self.settings.data).is_some_and(|version| version >= 17);
-        let newer = if is_new { NEWER_SESSION } else { "" };
-        psql.env("PGOPTIONS", format!("{SESSION} {newer}"));
-        psql.args(["-XAtqw", "-v", "ON_ERROR_STOP=1", "-d", connection]);
+        begin_session(&mut psql, &self.settings.data, connection);
         psql.args(statements.iter().flat_map(|statement| ["-c", statement]));
         self.settings.owner.output(&mut psql, until)
     }
@@ -250,7 +267,7 @@ impl Server {
             self.command(program),
             self.settings.connection_options.clone()?,
         );
-        command.envs(options.password.iter().map(|it| ("PGPASSWORD", it)));
+        command.envs(options.any_password().map(|it| ("PGPASSWORD", it)));
         if let Some(text) = options.service_file() {
             command
                 .stdin(self.private_input(program, text.as_bytes())?)

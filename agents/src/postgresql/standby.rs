@@ -11,6 +11,7 @@ use super::{
     control::Control,
     directory::TARGETS,
     instance::{Instance, Look},
+    peers::{self, AS_STANDBY},
     repair,
     rules::{
         advice::{self, Hints},
@@ -25,7 +26,7 @@ use super::{
 };
 use crate::{
     programs::{self, MOMENT, in_seconds},
-    replicated::{Driver as _, Shell as _, remedy_for},
+    replicated::{Driver as _, Shell as _, remedy_for, ways},
 };
 use protocol::copies::{Advice, Report, State};
 use std::{
@@ -48,16 +49,14 @@ const SHUTDOWN_S: u64 = 10;
 /// How long the start of a standby without a primary waits for the end of its replay.
 const SETTLING_S: u64 = 3;
 
-/// Makes a standby notice within seconds that its primary is gone.
-const KEEPALIVES: &str =
-    "connect_timeout=2 keepalives_idle=2 keepalives_interval=1 keepalives_count=3";
-
 /// The record's primary, while it runs as one.
 struct Primary {
     node: String,
     addresses: Vec<String>,
     /// The connection string, without any secret.
     connection: String,
+    /// Its host and port, if that string leads to the tunnel.
+    behind_tunnel: Option<(String, u16)>,
     hints: Hints,
 }
 
@@ -81,6 +80,9 @@ impl Instance {
     /// if commits wait for that.
     pub(super) fn follow(&mut self, may_act: bool, patience: Duration) -> Result<(), String> {
         let (until, may_act) = (Instant::now() + patience, may_act && self.call.is_managed());
+        if !self.is_primary() {
+            self.end_guard();
+        }
         let (me, mut is_first) = (self.me()?, !patience.is_zero());
         loop {
             if let Some(report) = repair::progress(&self.call, &mut self.state) {
@@ -205,24 +207,15 @@ impl Instance {
         let Some(report) = report.filter(|report| report.state == State::Primary) else {
             return Ok(None);
         };
-        let given = self.call.parameter("addresses").map(str::to_owned);
-        let addresses = self
-            .cluster()?
-            .replication_addresses(given.as_deref(), &record.primary);
-        if addresses.is_empty() {
-            return Err(format!("the address of {} is not known", record.primary));
-        }
-        let settings = &self.server.settings;
-        let server = connection::written([
-            ("host", &*addresses.join(",")),
-            ("port", &record.port.to_string()),
-            ("user", &settings.replication_user),
-        ]);
-        let options = settings.connection_options.as_ref().map(|it| it.public());
+        let direct = self.way_to(&record.primary, record.port)?;
+        let way = ways::to(self, &record.primary, &direct);
+        let behind_tunnel = peers::behind_tunnel(&direct, &way);
+        self.server.look_up_password(behind_tunnel);
         Ok(Some(Primary {
             node: record.primary.clone(),
-            connection: format!("{server} {KEEPALIVES} {}", options.unwrap_or_default()),
-            addresses,
+            connection: self.server.connection_to(&direct, &way),
+            behind_tunnel: behind_tunnel.map(|(host, port)| (host.to_owned(), port)),
+            addresses: direct.hosts,
             hints: Hints::of(&report),
         }))
     }
@@ -549,6 +542,7 @@ impl Instance {
         };
         let source = repair::Source {
             connection: primary.connection.clone(),
+            behind_tunnel: primary.behind_tunnel.clone(),
             slot: synchronous::slot(&me),
             system: record.system,
             log_place: primary.hints.log_place.clone(),
@@ -579,7 +573,7 @@ impl Instance {
 
     /// Asks the primary as a standby would, and makes sure that it has this node's slot.
     fn upstream(&self, primary: &Primary, me: &str) -> Result<Upstream, String> {
-        let connection = format!("{} dbname=replication replication=true", primary.connection);
+        let connection = format!("{} {AS_STANDBY}", primary.connection);
         let ask = |command: &str| {
             let answer = self.server.ask(&connection, &[command], in_seconds(5));
             answer.map_err(|mishap| String::from(mishap).replace("psql: error: ", ""))

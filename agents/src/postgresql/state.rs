@@ -75,6 +75,9 @@ pub(super) struct Repair {
     pub(super) remedy: Remedy,
     /// How to connect to the primary, without any secret.
     pub(super) connection: String,
+    /// The primary's host and port, if that connection leads to the tunnel.
+    #[serde(default)]
+    pub(super) behind_tunnel: Option<(String, u16)>,
     pub(super) slot: String,
     /// The system identifier that a new copy must have.
     pub(super) system: u64,

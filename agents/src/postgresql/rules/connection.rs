@@ -28,6 +28,8 @@ type Pairs = Vec<(String, String)>;
 pub(crate) struct Options {
     public: Pairs,
     pub(crate) password: Option<String>,
+    /// The password from the password file, if libpq would not find it there by itself.
+    pub(crate) filed_password: Option<String>,
     keys: Pairs,
 }
 
@@ -65,6 +67,17 @@ impl Options {
         Ok(())
     }
 
+    /// The value of an option that is no secret.
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        let found = self.public.iter().rfind(|(it, _)| it == name);
+        found.map(|(_, value)| &**value)
+    }
+
+    /// The password that the agent has to pass on.
+    pub(crate) fn any_password(&self) -> Option<&str> {
+        self.password.as_deref().or(self.filed_password.as_deref())
+    }
+
     /// The options that may be on a command line.
     pub(crate) fn public(&self) -> String {
         written(self.public.iter().map(|(name, value)| (&**name, &**value)))
@@ -85,9 +98,38 @@ impl Options {
 
     /// The password as a password file, if there is one.
     pub(crate) fn password_file(&self) -> Option<String> {
-        let password = self.password.as_ref()?.replace('\\', "\\\\");
+        let password = self.any_password()?.replace('\\', "\\\\");
         Some(format!("*:*:*:*:{}\n", password.replace(':', "\\:")))
     }
+}
+
+/// Returns a standby's password from the text of a password file, if the line that counts names the port.
+pub(crate) fn password_for_port(text: &str, host: &str, port: u16, user: &str) -> Option<String> {
+    let port = port.to_string();
+    ["replication", "postgres"]
+        .into_iter()
+        .find_map(|database| {
+            let fits = |line: &Vec<String>| {
+                let mut fields = line.iter().zip([host, &port, database, user]);
+                line.len() > 4 && fields.all(|(field, wanted)| field == "*" || field == wanted)
+            };
+            let mut line = text.lines().map(fields).find(fits)?;
+            (line[1] == port).then(|| line.swap_remove(4))
+        })
+}
+
+/// Splits a line of a password file.
+fn fields(line: &str) -> Vec<String> {
+    let (mut all, mut field, mut rest) = (Vec::new(), String::new(), line.chars());
+    while let Some(c) = rest.next() {
+        match c {
+            ':' => all.push(std::mem::take(&mut field)),
+            '\\' => field.push(rest.next().unwrap_or(c)),
+            _ => field.push(c),
+        }
+    }
+    all.push(field);
+    all
 }
 
 /// Returns a connection string with these names and values.
@@ -146,6 +188,14 @@ mod tests {
         assert_eq!(options.keys(), "sslpassword='c d'");
         let file = options.service_file().unwrap();
         assert_eq!(file, "[systole]\nsslpassword=c d\n");
+    }
+
+    #[test]
+    fn a_password_is_looked_up_only_if_its_line_names_the_port() {
+        let of = |text| password_for_port(text, "fd00::1", 5432, "rep");
+        let text = "#*:5432:*:*:no\n*:5433:*:*:no\n*:5432:*:app:no\nfd00\\:\\:1:5432:replication:rep:a\\:b\\\\\n*:*:*:*:no";
+        assert_eq!(of(text).unwrap(), r"a:b\");
+        assert_eq!(of("*:*:*:rep:found by libpq\n*:5432:*:*:no"), None);
     }
 
     #[test]
