@@ -6,8 +6,12 @@
 
 mod archive;
 mod backlog;
+mod catalog;
+mod content;
 mod control;
 mod directory;
+mod fitness;
+mod guarantee;
 mod instance;
 mod leftovers;
 mod overrides;
@@ -26,8 +30,10 @@ mod state;
 mod tablespaces;
 
 use crate::programs::Owner;
+pub use catalog::weakened_inside;
 pub use control::Control;
 pub(crate) use instance::Instance;
+pub use rules::guarantee::{is_weak, needed_value};
 pub(crate) use server::Server;
 pub use settings::{DEFAULT_OWNER, find_pg_ctl};
 
@@ -36,6 +42,9 @@ pub const AGENT: &str = "ocf:systole:postgresql";
 
 /// The parameter with PostgreSQL's settings for every copy.
 pub const SETTINGS: &str = "settings";
+
+/// The parameter with which a database or a role may have a setting that loses commits.
+pub const ACCEPT_LOSS: &str = "accept_loss";
 
 /// The parameter that names the nodes whose standbys no commit waits for, and which are never promoted.
 pub(crate) const ASYNCHRONOUS: &str = "asynchronous";

@@ -66,6 +66,12 @@ pub(super) struct Notes {
     pub(super) archive: Option<Ledger>,
     /// The logical slots that the copy has had as a primary.
     pub(super) logical_slots: Vec<String>,
+    /// The server has run without `fsync`, and what it has written since may not be on the disk.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_unflushed: bool,
+    /// Why this copy has to be replaced.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) damage: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -236,6 +242,11 @@ impl<'s> Directory<'s> {
             true => Ok(()),
             false => self.write(NOTES, &serde_json::to_vec(&new).unwrap_or_default()),
         }
+    }
+
+    /// Forgets what a new or rewound copy has taken over about the primary's disk.
+    pub(super) fn forget_damage(self) -> Result<(), String> {
+        self.note(|notes| (notes.is_unflushed, notes.damage) = (false, None))
     }
 
     pub(super) fn remembered(self) -> Option<Record> {

@@ -7,12 +7,14 @@ use replication::{
 };
 
 use super::{
+    content::Content,
     control::Control,
     directory::{self, Directory},
     leftovers, repair,
     rules::{
         advice::Hints,
         copy::Copy,
+        guarantee,
         replay::{Replay, Sample},
         synchronous,
     },
@@ -60,6 +62,8 @@ pub(crate) struct Instance {
     pub(super) notes: Vec<Advice>,
     /// How a primary that answers has been stuck for the `hang_timeout`, if it has.
     pub(super) stuck: Option<&'static str>,
+    /// The last look has found the copy [unfit](Look::is_unfit).
+    pub(super) is_unfit: bool,
     /// The last login through the tunnel has failed for its password, which would not do for the direct way either.
     pub(super) is_password_wrong: bool,
     cluster: Option<Cluster>,
@@ -80,6 +84,10 @@ pub(super) struct Look {
     pub(super) is_overtaken: bool,
     /// Another standby that can be promoted has more of the log.
     pub(super) is_outrun: bool,
+    /// The copy must not count, whatever its position.
+    pub(super) is_unfit: bool,
+    /// Why it has to be replaced.
+    pub(super) damage: Option<String>,
 }
 
 /// Whether the server has crashed, or is silent while another copy can take its place. Its monitor may not have said so yet.
@@ -100,7 +108,7 @@ impl Driver for Instance {
     type State = State;
     type Hints = Hints;
     type Duty = Guard<Sensor>;
-    type Content = replicated::unwritten::Unwritten;
+    type Content = Content;
 
     const ENTRANCE: (&str, u16) = ("postgresql_t", 113);
     const IS_SYNCHRONOUS: bool = true;
@@ -117,6 +125,7 @@ impl Driver for Instance {
             problems: Vec::new(),
             notes: Vec::new(),
             stuck: None,
+            is_unfit: false,
             is_password_wrong: false,
             cluster: None,
         })
@@ -195,6 +204,7 @@ impl Driver for Instance {
         if let Some(state) = &mut state {
             **state = State {
                 has_crashed: state.has_crashed,
+                is_unflushed: state.is_unflushed,
                 replay: state.replay.clone(),
                 failed_start: state.failed_start.take(),
                 ..State::default()
@@ -388,7 +398,16 @@ impl Driver for Instance {
             return Ok(None);
         };
         let has_ended = !directory.is_standby() && self.server.postmaster().is_none();
-        let required = || directory.overriding("synchronous_standby_names");
+        // With a weak `synchronous_commit`, commits have waited for no standby.
+        let is_weak = |value: String| guarantee::is_weak(guarantee::COMMIT, &value);
+        let required = || match self.state.has_weak_commits
+            || directory
+                .override_of(guarantee::COMMIT)
+                .is_some_and(is_weak)
+        {
+            true => String::new(),
+            false => directory.overriding("synchronous_standby_names"),
+        };
         match has_ended
             .then(|| synchronous::after_own_end(&own, &me, &required()))
             .flatten()
@@ -414,6 +433,7 @@ impl Driver for Instance {
     ) -> Result<Remarks, String> {
         let (me, service) = (self.me()?, self.cluster()?.service());
         (hints.server, hints.is_remote) = (self.server_name()?, self.is_on_remote_node()?);
+        hints.is_unfit = self.is_unfit;
         if let Some(place) = self
             .full_disk()
             .filter(|_| report.state != copies::State::Waiting)
@@ -437,7 +457,7 @@ impl Driver for Instance {
         Ok(Remarks {
             notes: std::mem::take(&mut self.notes),
             set_aside: self.directory().set_aside(),
-            divergence: None,
+            divergence: self.state.last_damage.clone(),
             takes_readers: self
                 .server
                 .postmaster()
@@ -519,6 +539,8 @@ impl Instance {
             resumes: false,
             is_overtaken: false,
             is_outrun: false,
+            is_unfit: false,
+            damage: None,
         })
     }
 

@@ -259,6 +259,7 @@ impl Instance {
                 Ok(facts) => facts,
                 Err(refusal) => return self.lead_refused(record, &look, refusal, stopped),
             };
+            log(self.uphold(facts));
             let port = self.server.postmaster().ok_or("PostgreSQL has ended")?.port;
             let own = record.as_ref().zip(look.copy.as_ref());
             let Some(own) = own.and_then(|(record, copy)| copy::confirm(&me, record, copy, port))
@@ -270,8 +271,15 @@ impl Instance {
             }
             self.remember(&own)?;
             self.directory().end_restore()?;
+            log(self.accept_own_data());
             let checkpoint = look.control.as_ref().map_or(0, |it| it.checkpoint().1);
-            let stepped = self.step(&own, (facts, checkpoint), stopped, &mut progress);
+            let stepped = match self.state.has_weak_commits {
+                true => {
+                    progress = Progress::default();
+                    self.distrust_standbys(&own, facts).map(|()| (false, true))
+                }
+                false => self.step(&own, (facts, checkpoint), stopped, &mut progress),
+            };
             // A standby may have changed the record since it was read.
             let (is_served, is_busy) = stepped.unwrap_or_else(|text| {
                 eprintln!("{text}");
@@ -331,7 +339,9 @@ impl Instance {
                 .replay_waits
                 .overdue(&sight, &facts.waiting_commits, now_ms()),
         );
-        let unwanted = &lost | &self.asynchronous()?;
+        let mut unwanted = &lost | &self.asynchronous()?;
+        let reports = self.cluster()?.reports().into_iter();
+        unwanted.extend(reports.filter_map(|(node, it)| Hints::of(&it).is_unfit.then_some(node)));
         let mut seen = sight.for_engine(record, &unwanted, waits_alone, checkpoint);
         seen.barrier = progress.barrier;
         let steps = wait_all::next(&seen);
@@ -454,6 +464,7 @@ impl Instance {
         hints.archived = self.lead_archive(&record, look)?;
         self.lead_logical_slots(&record, facts, &mut hints)?;
         self.tell_pending(look, &mut hints)?;
+        self.tell_weakened(facts)?;
         let (standbys, asynchronous) = (record.standbys, self.asynchronous()?);
         let has_others = self
             .cluster()?

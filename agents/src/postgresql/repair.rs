@@ -14,7 +14,7 @@ use super::{
 use crate::{
     call::{Call, Failure},
     programs::{self, in_seconds},
-    replicated::worker,
+    replicated::{comparison, worker},
     selinux,
 };
 use protocol::copies::{self, Report};
@@ -73,6 +73,7 @@ pub(super) fn begin(
     });
     (state.phase, state.stalled) = (Phase::Idle, None);
     state.replay = Default::default();
+    (state.has_all_files, state.missing_file) = (false, None);
     state.save()?;
     Ok(report(remedy, &News::default()))
 }
@@ -93,6 +94,9 @@ pub(super) fn progress(call: &Call, state: &mut State) -> Option<Report> {
         Some(Err(text)) => Outcome::Failed(text),
         None => Outcome::Failed("its repair was interrupted".to_owned()),
     };
+    if outcome == Outcome::Replaced {
+        comparison::note_new_copy::<Instance>(call);
+    }
     state.attempts.note_end(outcome, now_ms());
     None
 }
@@ -178,6 +182,7 @@ impl Worker {
         rewind.args(["--no-ensure-shutdown", "--source-server", &source, "-D"]);
         owner.output(rewind.arg(data), in_seconds(DAYS_S))?;
         directory.end_restore()?;
+        directory.forget_damage()?;
         directory.make_standby()?;
         self.change("remove", &mark, || fs::remove_dir(&mark))
     }
@@ -310,7 +315,11 @@ impl Worker {
         }
         let copy = Directory::at(&self.server.settings, new);
         match copy.control()?.system() == self.repair.system {
-            true => copy.end_restore().and_then(|()| copy.make_standby()),
+            true => {
+                copy.end_restore()?;
+                copy.forget_damage()?;
+                copy.make_standby()
+            }
             false => Err("the server at the primary's address has another database".to_owned()),
         }
     }

@@ -22,7 +22,7 @@ const START_S: u64 = 10;
 const FAILURE_LASTS_MS: u64 = 30_000;
 
 impl Instance {
-    /// Finds out whether the copy waits to be started as the primary, and whether another one has more of the log.
+    /// Finds out whether the copy waits to be started as the primary, whether it is fit, and whether another one has more of the log.
     pub(super) fn judge_resumption(
         &mut self,
         record: &Record,
@@ -33,6 +33,7 @@ impl Instance {
         let others = others
             .map(|(node, report)| (node, Hints::of(&report)))
             .collect();
+        self.judge_fitness(record, look)?;
         self.judge_log(record, look, &others)?;
         let Some(copy) = &look.copy else {
             return Ok(());

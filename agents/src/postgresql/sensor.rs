@@ -69,7 +69,7 @@ impl guard::Sensor for Sensor {
         let postmaster = Postmaster::read(&data, &owner).filter(|it| it.status == "ready");
         let postmaster = postmaster.ok_or("PostgreSQL takes no connections")?;
         let mut psql = owner.command(&access.psql);
-        server::begin_session(&mut psql, &data, &postmaster.connection("postgres"));
+        server::begin_session(&mut psql, &data, &postmaster.connection("postgres"), "");
         psql.env("PGAPPNAME", "systole guard");
         let mut connect = || -> io::Result<UnixStream> {
             let (own, other) = UnixStream::pair()?;

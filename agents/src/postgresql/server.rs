@@ -5,6 +5,7 @@ use super::{
     rules::{
         archive::{self, Archiver},
         connection,
+        guarantee::{self, Observed},
         replay::Wait,
         slots::{IdleSlot, LogicalSlot},
         synchronous::Sender,
@@ -43,12 +44,15 @@ const LAST_CONFIRMATION: Duration = Duration::from_secs(3);
 const LAST_CONSUMPTION: Duration = Duration::from_secs(1);
 
 /// The settings of the agent's own sessions, which must not depend on the defaults of a database or a role.
-const SESSION: &str = "-c synchronous_commit=local -c statement_timeout=0 -c lock_timeout=0 -c idle_in_transaction_session_timeout=0 \
+const SESSION: &str = "-c statement_timeout=0 -c lock_timeout=0 -c idle_in_transaction_session_timeout=0 \
     -c default_transaction_read_only=off -c default_transaction_isolation=read\\ committed -c search_path=pg_catalog -c role=none \
     -c standard_conforming_strings=on -c DateStyle=ISO -c jit=off";
+/// The same for a session that may commit. One that has this setting cannot see the server's own value.
+const OWN_COMMITS: &str = "-c synchronous_commit=local";
 /// The same from version 17 on.
 const NEWER_SESSION: &str = "-c transaction_timeout=0";
 
+/// `RELIED_ON` stands for the names of [`guarantee::SETTINGS`].
 const FACTS: &str = "select json_build_object(
     'is_standby', pg_is_in_recovery(),
     'position', case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end - '0/0',
@@ -77,6 +81,15 @@ const FACTS: &str = "select json_build_object(
         from pg_replication_slots where not active and slot_name ~ '^systole_|^archive_systole$'),
     'is_read_only', coalesce((select lower(setting) ~ '^(on|t|y|1)' from pg_file_settings
         where lower(name) = 'default_transaction_read_only' and error is null order by seqno desc limit 1), false),
+    'relied_on', json_build_object(
+        'running', (select json_object_agg(name, json_build_array(setting, source)) from pg_settings where name = any('{RELIED_ON}')),
+        'filed', (select coalesce(json_object_agg(lower(name), setting order by seqno), '{}') from pg_file_settings
+            where lower(name) = any('{RELIED_ON}')),
+        'inside', array(select json_build_array(case
+                when setrole = 0 and setdatabase = 0 then 'ROLE ALL'
+                else concat_ws(' IN ', 'ROLE ' || nullif(setrole, 0)::regrole, 'DATABASE ' || quote_ident(datname)) end, item)
+            from pg_db_role_setting left join pg_database base on base.oid = setdatabase, unnest(setconfig) item
+            where lower(item) ^@ 'synchronous_commit=' order by setdatabase, setrole)),
     'version', current_setting('server_version_num')::int / 10000,
     'timeline_goal', current_setting('recovery_target_timeline'),
     'disk_waiters', array(select pid from pg_stat_activity where backend_type in ('client backend', 'walwriter')
@@ -126,6 +139,7 @@ pub(crate) struct Facts {
     pub(super) idle_slots: BTreeMap<String, IdleSlot>,
     /// The configuration makes the transactions of clients read-only.
     pub(super) is_read_only: bool,
+    pub(super) relied_on: Observed,
     /// The major version.
     pub(super) version: u32,
     /// The value of `recovery_target_timeline`.
@@ -194,10 +208,10 @@ impl Postmaster {
 }
 
 /// Has `psql` connect with the settings of the agent's sessions, print only values, and end at the first error.
-pub(super) fn begin_session(psql: &mut Command, data: &Path, connection: &str) {
+pub(super) fn begin_session(psql: &mut Command, data: &Path, connection: &str, options: &str) {
     let is_new = settings::version(data).is_some_and(|version| version >= 17);
     let newer = if is_new { NEWER_SESSION } else { "" };
-    psql.env("PGOPTIONS", format!("{SESSION} {newer}"));
+    psql.env("PGOPTIONS", format!("{SESSION} {newer} {options}"));
     psql.args(["-XAtqw", "-v", "ON_ERROR_STOP=1", "-d", connection]);
 }
 
@@ -221,11 +235,27 @@ impl Server {
 
     /// Runs statements, each in its own transaction, whatever the user's own settings are.
     pub(super) fn sql(&self, statements: &[&str], until: Instant) -> Result<String, Mishap> {
+        self.sql_in("postgres", statements, until)
+    }
+
+    /// The same in any database.
+    pub(super) fn sql_in(
+        &self,
+        database: &str,
+        statements: &[&str],
+        until: Instant,
+    ) -> Result<String, Mishap> {
+        self.run(self.session(database, OWN_COMMITS)?, statements, until)
+    }
+
+    /// A `psql` for a database of the server on this node.
+    pub(super) fn session(&self, database: &str, options: &str) -> Result<Command, Mishap> {
         let postmaster = self.postmaster();
         let postmaster =
             postmaster.ok_or(Mishap::Failed("the server is not running".to_owned()))?;
-        let connection = postmaster.connection("postgres");
-        self.psql(self.command("psql"), &connection, statements, until)
+        let (mut psql, connection) = (self.command("psql"), postmaster.connection(database));
+        begin_session(&mut psql, &self.settings.data, &connection, options);
+        Ok(psql)
     }
 
     /// Runs statements on the primary.
@@ -235,24 +265,25 @@ impl Server {
         statements: &[&str],
         until: Instant,
     ) -> Result<String, Mishap> {
-        let psql = self.client("psql").map_err(Mishap::Failed)?;
-        self.psql(psql, connection, statements, until)
+        let mut psql = self.client("psql").map_err(Mishap::Failed)?;
+        begin_session(&mut psql, &self.settings.data, connection, OWN_COMMITS);
+        self.run(psql, statements, until)
     }
 
-    fn psql(
+    fn run(
         &self,
         mut psql: Command,
-        connection: &str,
         statements: &[&str],
         until: Instant,
     ) -> Result<String, Mishap> {
-        begin_session(&mut psql, &self.settings.data, connection);
         psql.args(statements.iter().flat_map(|statement| ["-c", statement]));
         self.settings.owner.output(&mut psql, until)
     }
 
     pub(crate) fn facts(&self, until: Instant) -> Result<Facts, Mishap> {
-        let text = self.sql(&[FACTS], until)?;
+        let names = guarantee::SETTINGS.map(|(name, _)| name).join(",");
+        let question = FACTS.replace("RELIED_ON", &names);
+        let text = self.run(self.session("postgres", "")?, &[&question], until)?;
         serde_json::from_str(&text)
             .map_err(|e| Mishap::Failed(format!("cannot read '{text}': {e}")))
     }
@@ -412,7 +443,9 @@ impl Server {
             });
         }
         let begins_at = output.seek(io::SeekFrom::End(0)).map_err(cannot)?;
+        self.restore(guarantee::COMMIT)?;
         let mut postgres = self.postgres(options);
+        postgres.args(guarantee::options());
         postgres.stdout(output.try_clone().map_err(cannot)?);
         programs::in_own_session(postgres.stderr(output));
         match self.survives(owner.spawn(&mut postgres)?, until) {

@@ -2,6 +2,7 @@
 
 use super::rules::{
     connection::Options,
+    guarantee,
     overrides::{self, Values},
 };
 use crate::{
@@ -48,7 +49,7 @@ pub(super) struct Settings {
     pub(super) waits_alone: bool,
     /// The nodes whose standbys no commit waits for.
     pub(super) asynchronous: Nodes,
-    /// PostgreSQL's settings for every copy. A mistake in them is no reason to stop a server.
+    /// PostgreSQL's settings for every copy, without those that would lose data. A mistake in them is no reason to stop a server.
     pub(super) overrides: Result<Values, String>,
 }
 
@@ -98,7 +99,10 @@ impl Settings {
                 .unwrap_or(owner_name(call))
                 .to_owned(),
             connection_options: Options::read(options.unwrap_or_default()),
-            overrides: overrides::read(overrides.unwrap_or_default()),
+            overrides: overrides::read(overrides.unwrap_or_default()).map(|mut values| {
+                values.retain(|name, value| !guarantee::is_weak(name, value));
+                values
+            }),
             asynchronous: asynchronous
                 .filter(|node| !node.is_empty())
                 .map(str::to_owned)

@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     programs::{self, MOMENT, in_seconds},
-    replicated::{Driver as _, Shell as _, remedy_for, ways},
+    replicated::{Driver as _, Shell as _, log, remedy_for, ways},
 };
 use protocol::copies::{Advice, Report, State};
 use std::{
@@ -64,7 +64,14 @@ impl Look {
     pub(super) fn is_complete(&self, me: &str, record: &Record) -> bool {
         let received = self.facts.as_ref().map_or(0, |facts| facts.received);
         let is = |it| copy::is_complete(me, record, it, received.max(it.position));
-        self.copy.as_ref().is_some_and(is) && !self.is_overtaken
+        self.copy.as_ref().is_some_and(is) && !self.is_overtaken && !self.is_unfit
+    }
+
+    fn standing(&self, me: &str, record: &Record) -> Standing {
+        match copy::standing(me, record, self.copy.as_ref()) {
+            Standing::Related if self.damage.is_some() => Standing::Unusable,
+            other => other,
+        }
     }
 
     fn streams_from(&self, primary: &Primary) -> bool {
@@ -92,9 +99,7 @@ impl Instance {
             if let Some(record) = &record {
                 self.judge_resumption(record, &mut look)?;
             }
-            let standing = record
-                .as_ref()
-                .map(|r| copy::standing(&me, r, look.copy.as_ref()));
+            let mut standing = record.as_ref().map(|it| look.standing(&me, it));
             let primary = self.primary(record.as_ref())?;
             if standing == Some(Standing::Related)
                 && let Err(text) = self.directory().check_tablespaces()
@@ -109,6 +114,12 @@ impl Instance {
                     }
                     look = self.look()?;
                     self.judge_resumption(record, &mut look)?;
+                }
+                if let Some(facts) = look.facts.as_ref().ok().filter(|it| it.is_standby) {
+                    log(self.uphold(facts));
+                    log(self.check_files(primary.as_ref().map(|it| &*it.connection)));
+                    self.judge_fitness(record, &mut look)?;
+                    standing = Some(look.standing(&me, record));
                 }
             }
             let (Some(record), Some(standing), Some(primary)) = (&record, standing, primary) else {
@@ -419,6 +430,7 @@ impl Instance {
         let me = self.me()?;
         let state = match look.is_complete(&me, record) {
             true => State::Synchronous,
+            false if look.is_unfit && !self.state.is_unflushed => State::Disconnected,
             false if self.asynchronous()?.contains(&me) => State::Asynchronous,
             false => State::CatchingUp,
         };
@@ -657,6 +669,7 @@ impl Instance {
             .and_then(|f| f.last_commit.as_deref());
         let is_remote = self.is_on_remote_node()?;
         let is_candidate = !is_remote
+            && !look.is_unfit
             && (score != Score::Never || is_replaying && record.is_some_and(|r| r.holds(&me)));
         let remembered = self.directory().remembered().filter(|_| record.is_none());
         let own = Hints {

@@ -67,6 +67,18 @@ pub(crate) struct State {
     /// How much of the log a standby had received when its primary first said that it is behind, and when that was.
     pub(super) starved: Option<(u64, u64)>,
     pub(super) addresses: Addresses,
+    /// The primary has acknowledged commits without its standbys, and these have yet to leave the record for that.
+    pub(super) has_weak_commits: bool,
+    /// The primary has run without `full_page_writes` since its last checkpoint.
+    pub(super) needs_checkpoint: bool,
+    /// The server has run without `fsync` since the boot, and its disk has not been flushed yet. It outlasts a stop.
+    pub(super) is_unflushed: bool,
+    /// The copy was found to lack no file since the instance was started or repaired.
+    pub(super) has_all_files: bool,
+    /// A file that a standby without a primary lacks.
+    pub(super) missing_file: Option<String>,
+    /// Why the copy was last found damaged.
+    pub(super) last_damage: Option<String>,
 }
 
 /// A rewind or a new copy that is under way in the background.

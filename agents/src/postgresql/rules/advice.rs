@@ -58,6 +58,9 @@ pub(crate) struct Hints {
     /// Of a standby: its limits have only been lowered, which it cannot do before the primary has.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) restarts_last: bool,
+    /// Of a standby: it must not count, however much of the log it confirms.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_unfit: bool,
 }
 
 impl Hints {

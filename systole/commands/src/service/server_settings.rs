@@ -43,9 +43,14 @@ impl Change {
             let is_off = !name.starts_with("max_") && cib::value::boolean(&value) == Some(false);
             Some(if is_off { "off".to_owned() } else { value })
         };
-        let [problems, advice] = database::postgresql::settings::objections(value);
+        let problems = database::postgresql::settings::objections(value);
         order.checks.problems.extend(problems);
-        order.checks.advice.extend(advice);
+        let weak = self.0.iter().filter_map(|(name, value)| {
+            let value = value.as_ref().filter(|it| postgresql::is_weak(name, it))?;
+            let needed = postgresql::needed_value(name)?;
+            Some(format!("PostgreSQL could lose commits with {name} = {value}, so the agent keeps that setting {needed}"))
+        });
+        order.checks.problems.extend(weak);
         let port = self
             .0
             .contains_key("port")

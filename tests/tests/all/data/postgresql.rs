@@ -2,6 +2,8 @@
 
 mod archive;
 mod changes;
+mod content;
+mod durability;
 mod layouts;
 mod manual;
 mod owners;
@@ -11,6 +13,7 @@ mod restarts;
 mod short_copies;
 mod sickness;
 mod site_upgrade;
+mod tunnel;
 
 use super::{ADDRESS, Site, WAIT};
 use std::time::Duration;

@@ -11,7 +11,7 @@ use crate::inspection::{
     need::Need,
 };
 use data::Directory;
-use ocf_agents::postgresql::{self, Control};
+use ocf_agents::postgresql::{self, ACCEPT_LOSS, Control};
 use protocol::copies::Report;
 use std::{
     cell::OnceCell,
@@ -68,10 +68,11 @@ impl Database for Postgresql {
         let read = |name: &str| need.examine(|| settings::read(pg_ctl, data, config, name));
         let failure = OnceCell::new();
         let setting = |name: &str| read(name).map_err(|why| failure.set(why)).ok();
-        let mut remarks = settings::risks(setting);
-        if need.kind() != PGSQL {
-            remarks.extend(settings::against_replication(setting));
-        }
+        // Our agent overrides the risky settings.
+        let remarks = match need.kind() {
+            PGSQL => settings::risks(setting),
+            _ => settings::against_replication(setting),
+        };
         // The server tells nothing on a node that has yet to get its copy.
         match failure.into_inner() {
             Some(why) if need.examine(|| data::has_database(data))? => Err(why),
@@ -98,6 +99,15 @@ impl Database for Postgresql {
             taker.cannot_check(resource.need, "the data", &why);
             None
         });
+        if directory
+            .as_ref()
+            .is_some_and(|it| it.is_source && it.system.is_some())
+        {
+            match weakened_inside(resource.need) {
+                Ok(remark) => remark.into_iter().for_each(|it| taker.remark(it)),
+                Err(why) => taker.cannot_check(resource.need, "the databases and roles", &why),
+            }
+        }
         let is_replaced = directory.as_ref().is_some_and(|it| !it.is_source);
         data.databases.extend(directory);
         Outlook {
@@ -147,6 +157,27 @@ fn directory(resource: &NewResource, node: &str) -> Result<Option<Directory>, St
             .map(Control::checkpoint)
             .unwrap_or_default(),
         is_pristine: control.as_ref().is_some_and(Control::is_pristine),
+    }))
+}
+
+/// Refuses a database or a role whose commits would not wait for the standbys, unless the service accepts that.
+fn weakened_inside(need: &Need) -> Result<Option<Remark>, String> {
+    let is_accepted = need.parameter(ACCEPT_LOSS).and_then(cib::value::boolean);
+    let Some(data) = need
+        .paths
+        .get("pgdata")
+        .filter(|_| is_accepted != Some(true))
+    else {
+        return Ok(None);
+    };
+    let item = need.examine(|| postgresql::weakened_inside(data))?;
+    Ok(item.map(|item| Remark {
+        fails: true,
+        what: format!("a database or a role of PostgreSQL has {item}, so a failover would lose its last commits"),
+        next: format!(
+            "list those settings with psql's \\drds, and remove each with ALTER DATABASE or ALTER ROLE and RESET synchronous_commit; \
+             or accept the loss with -p {ACCEPT_LOSS}=true"
+        ),
     }))
 }
 

@@ -54,10 +54,9 @@ fn every_copy_gets_the_settings_of_the_service() {
     database.service("set db max_connections=150 --no-restart");
     database.wait_for_status("alpha", "restart pending for max_connections");
     assert_has(
-        &database.service("set db synchronous_commit=local"),
-        "a failover loses",
+        &cluster.refused("systole service set db synchronous_commit=local --yes", 78),
+        "could lose commits",
     );
-    database.service("set db --unset synchronous_commit");
     assert_eq!(database.everywhere(limit), ["100"; 3]);
     database.service("restart db");
     assert_eq!(database.everywhere(limit), ["150"; 3]);

@@ -6,17 +6,15 @@ use std::{
     process::Command,
 };
 
-/// Returns what speaks against these values of the settings: first what ends the replication, then what may lose data.
-pub(crate) fn objections(setting: impl Fn(&str) -> Option<String>) -> [Vec<String>; 2] {
-    let remarks = [against_replication(&setting), risks(&setting)];
-    remarks.map(|all| {
-        all.into_iter()
-            .map(|it| it.what.replacen(" has ", " would have ", 1))
-            .collect()
-    })
+/// Returns what would end the replication with these values of the settings.
+pub(crate) fn objections(setting: impl Fn(&str) -> Option<String>) -> Vec<String> {
+    let remarks = against_replication(setting).into_iter();
+    remarks
+        .map(|it| it.what.replacen(" has ", " would have ", 1))
+        .collect()
 }
 
-/// Judges PostgreSQL's configuration. `setting` returns the value that the server would use.
+/// Judges the configuration of a server with Debian's agent. `setting` returns the value that the server would use.
 pub(super) fn risks(setting: impl Fn(&str) -> Option<String>) -> Vec<Remark> {
     let (damage, failover) = (
         "a blackout can damage the database",
