@@ -20,6 +20,8 @@ use std::path::PathBuf;
 /// Makes a standby notice within seconds that its primary is gone.
 const KEEPALIVES: &str =
     "connect_timeout=2 keepalives_idle=2 keepalives_interval=1 keepalives_count=3";
+/// The tunnel gives up on a silent node by itself, and opens a connection slowly while it carries a new copy.
+const TUNNEL_TIMEOUT: &str = "connect_timeout=9";
 /// What a connection string needs to be that of a standby.
 pub(super) const AS_STANDBY: &str = "dbname=replication replication=true";
 
@@ -37,7 +39,7 @@ impl Server {
             Some(name) => {
                 let server = connection::written([("host", &**name), user]);
                 let entrance = connection::written([("hostaddr", &*hosts), ("port", &port)]);
-                format!("{server} {KEEPALIVES} {options} {entrance}")
+                format!("{server} {KEEPALIVES} {TUNNEL_TIMEOUT} {options} {entrance}")
             }
             None => {
                 let server = connection::written([("host", &*hosts), ("port", &port), user]);
