@@ -11,7 +11,6 @@ mod resident;
 mod shell;
 pub(crate) mod silence;
 mod tunnel;
-pub(crate) mod unwritten;
 pub(crate) mod ways;
 pub(crate) mod worker;
 
