@@ -139,7 +139,7 @@ fn monitor<D: Driver>(call: &Call) -> Result<OcfCode, Failure> {
 
 fn stop<D: Driver>(call: &Call) -> Result<(), Failure> {
     resident::end::<D>(call);
-    comparison::cancel::<D>(call);
+    comparison::note_stop::<D>(call);
     D::stop(call)?;
     relay::end::<D>(call);
     name_server(call, None);

@@ -150,6 +150,11 @@ impl Rounds {
         };
     }
 
+    /// Notes that the copy has been stopped. Anything may happen to its files meanwhile, so it is compared soon after its return.
+    pub fn note_stop(&mut self) {
+        (self.due_ms, self.equal_at_s) = (None, None);
+    }
+
     /// Notes that a person has cleaned up. The next round begins soon. A copy that differs still does, and is replaced once more.
     pub fn note_cleanup(&mut self) {
         *self = Self {
@@ -229,6 +234,17 @@ mod tests {
             (0..).find(|minute| rounds.is_due(minute * 60_000)).unwrap()
         });
         assert_eq!(pauses_min, [5, 20 * 60, 24 * 60]);
+    }
+
+    #[test]
+    fn a_copy_that_returns_is_compared_soon() {
+        let mut rounds = Rounds::default();
+        rounds.note_end(Outcome::Equal, 7, 86_400_000, 0);
+        rounds.note_stop();
+        assert_eq!(
+            [0, FIRST_PAUSE_MS].map(|ms| rounds.is_due(ms)),
+            [false, true]
+        );
     }
 
     #[test]

@@ -11,6 +11,7 @@ use crate::{
     call::Call,
     programs::{self, MOMENT, Mishap, in_seconds},
     replicated::comparison::{self, Primary},
+    scratch::now_ms,
 };
 use replication::comparison::Finding;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -78,7 +79,11 @@ const REPLAYED: &str =
 const WRITTEN: &str = "select at - case when rest <= 40 then rest else 0 end
     from (select pg_current_wal_insert_lsn() - '0/0' as at) log, mod(at, current_setting('wal_block_size')::int) rest;";
 
-pub(crate) struct Content(Server);
+pub(crate) struct Content {
+    server: Server,
+    /// How long it has waited for the replay since the shell last asked.
+    waited_ms: u64,
+}
 
 /// What is left of a round.
 #[derive(Clone, Debug, Default)]
@@ -131,7 +136,10 @@ impl comparison::Content for Content {
 
     fn open(call: &Call) -> Result<Self, String> {
         let settings = Settings::of(call).map_err(|failure| failure.text)?;
-        Ok(Self(Server { settings }))
+        Ok(Self {
+            server: Server { settings },
+            waited_ms: 0,
+        })
     }
 
     fn compare(
@@ -172,6 +180,10 @@ impl comparison::Content for Content {
         ))
     }
 
+    fn take_waited_ms(&mut self) -> u64 {
+        std::mem::take(&mut self.waited_ms)
+    }
+
     fn answer(&mut self, question: Question) -> Result<Answer, String> {
         let answer = match question {
             Question::List(place) => self.list(place),
@@ -179,7 +191,7 @@ impl comparison::Content for Content {
                 self.read(&database, &piece, false).map(Answer::Read)
             }
             Question::Flush => {
-                self.0
+                self.server
                     .sql(&["select pg_current_xact_id()"], in_seconds(SESSION_S))?;
                 Ok(Answer::Nothing)
             }
@@ -195,7 +207,7 @@ impl comparison::Content for Content {
 impl Content {
     /// Reads the standby, and the primary once more if that is needed.
     fn judge(
-        &self,
+        &mut self,
         database: &str,
         piece: &[Span],
         before: &Reading,
@@ -206,7 +218,10 @@ impl Content {
             return Ok(Finding::Equal);
         }
         if !own.as_ref().is_ok_and(|it| it.position >= before.position) {
-            if !self.await_replay(before.position, primary)? {
+            let began_ms = now_ms();
+            let has_replayed = self.await_replay(before.position, primary)?;
+            self.waited_ms += now_ms() - began_ms;
+            if !has_replayed {
                 return Ok(Finding::Unsettled);
             }
             own = self.read(database, piece, true);
@@ -233,7 +248,7 @@ impl Content {
     /// Returns whether the standby has reached a position in time.
     fn await_replay(&self, position: u64, primary: &mut Primary<Self>) -> Result<bool, String> {
         let has_reached = || -> Result<bool, String> {
-            let replayed = self.0.sql(&[REPLAYED], in_seconds(SESSION_S))?;
+            let replayed = self.server.sql(&[REPLAYED], in_seconds(SESSION_S))?;
             Ok(parsed::<u64>(&replayed)? >= position)
         };
         if has_reached()? {
@@ -280,7 +295,7 @@ impl Content {
             true => format!("{HORIZON}\n{REPLAYED}\n{PARTS}"),
             false => format!("{HORIZON}\n{PARTS}\n{WRITTEN}"),
         };
-        let has_ranges = settings::version(&self.0.settings.data) >= Some(RANGE_SCANS);
+        let has_ranges = settings::version(&self.server.settings.data) >= Some(RANGE_SCANS);
         let spans = serde_json::to_string(piece).map_err(|error| error.to_string())?;
         let variables = [
             ("spans", &*spans),
@@ -304,15 +319,15 @@ impl Content {
         script: &str,
         variables: &[(&str, &str)],
     ) -> Result<String, String> {
-        let mut psql = self.0.session(database, "")?;
+        let mut psql = self.server.session(database, "")?;
         for (name, value) in [("VERBOSITY", "verbose")].iter().chain(variables) {
             psql.arg(format!("--set={name}={value}"));
         }
         let script = format!("{OPENING}\n{script}\n");
-        let mut input = self.0.private_input("psql", script.as_bytes())?;
+        let mut input = self.server.private_input("psql", script.as_bytes())?;
         input.rewind().map_err(|error| error.to_string())?;
         let said = self
-            .0
+            .server
             .settings
             .owner
             .output(psql.stdin(input), in_seconds(SESSION_S));

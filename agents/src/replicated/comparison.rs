@@ -100,6 +100,11 @@ pub(crate) fn note_new_copy<D: Driver>(call: &Call) {
     change::<D, _>(call, |it| it.rounds.note_new_copy());
 }
 
+pub(super) fn note_stop<D: Driver>(call: &Call) {
+    cancel::<D>(call);
+    change::<D, _>(call, |it| it.rounds.note_stop());
+}
+
 pub(super) fn note_cleanup<D: Driver>(call: &Call) {
     cancel::<D>(call);
     change::<D, _>(call, |it| it.rounds.note_cleanup());
