@@ -231,6 +231,7 @@ impl Instance {
             } else if !look.is_leaving {
                 let current = standing::current(info, replicas, &old.standbys, look.first);
                 new.standbys = &current - &look.barred;
+                new.note_history(&info.position);
             }
             let is_missing = |it: &String| !new.standbys.contains(it) && !look.barred.contains(it);
             let limit = match () {

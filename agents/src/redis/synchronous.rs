@@ -5,12 +5,13 @@ use super::{
     instance::{CONNECTION, Instance},
     rules::{
         Hints,
+        heirs::Histories as _,
         standing::{self, Replicas},
     },
 };
 use crate::{
     programs::in_seconds,
-    replicated::{RECORD, Shell as _},
+    replicated::{RECORD, Shell as _, wall_ms},
     scratch::now_ms,
 };
 use replication::{
@@ -45,6 +46,13 @@ impl Instance {
             let info = self.client.info(in_seconds(1))?;
             if !info.is_primary {
                 return Err("Redis is no longer the primary".to_owned());
+            }
+            // A primary takes a new replication id when its first replica connects. No replica is promoted with an id that the
+            // record lacks.
+            if record.history != info.position.history {
+                record.note_history(&info.position);
+                record.serial = wall_ms().max(record.serial + 1);
+                self.take_own_steps(Step::record(record.clone()))?;
             }
             overdue.extend(status.overdue);
             if status.trouble.is_some() {
