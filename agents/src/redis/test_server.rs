@@ -22,11 +22,10 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Returns nothing on a machine without Redis. `SYSTOLE_REDIS` may name another program.
+    /// Returns nothing on a machine without Redis.
     pub(super) fn start(lines: &str) -> Option<Self> {
-        let program = std::env::var("SYSTOLE_REDIS").unwrap_or(DEBIANS.to_owned());
-        if !Path::new(&program).exists() {
-            println!("skipped: needs {program}");
+        if !Path::new(DEBIANS).exists() {
+            println!("skipped: needs {DEBIANS}");
             return None;
         }
         let free = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -43,7 +42,7 @@ impl Server {
             "port {port}\nbind 127.0.0.1\ndir {place}\nunixsocket {place}/redis.sock\nrepl-diskless-sync-delay 0"
         );
         fs::write(&config, format!("{usual}\n{lines}")).unwrap();
-        let mut command = Command::new(program);
+        let mut command = Command::new(DEBIANS);
         command
             .arg0("redis-server")
             .arg(&config)
