@@ -42,12 +42,6 @@ pub fn has_file(lab: &Path, machine: &str, file: &str) -> bool {
         .is_ok_and(|first| Path::new(&format!("/proc/{first}/root{file}")).exists())
 }
 
-/// Returns the command line of a process of a machine.
-pub fn command_line(lab: &Path, machine: &str, pid: u32) -> Option<String> {
-    let first = first_process(lab, machine).ok()?;
-    fs::read_to_string(format!("/proc/{first}/root/proc/{pid}/cmdline")).ok()
-}
-
 /// Returns the id that a pid file of a machine holds, if a living process there has that id and runs this program.
 pub fn running_process(lab: &Path, machine: &str, pid_file: &str, program: &str) -> Option<u32> {
     let root = format!("/proc/{}/root", first_process(lab, machine).ok()?);

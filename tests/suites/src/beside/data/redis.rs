@@ -1,11 +1,7 @@
 //! Debian's Redis: how it becomes a service of ours, and what a client asks of it.
-//!
-//! Redis answers before its replicas have a write. So a write counts as promised only if all current replicas have confirmed it
-//! with `WAIT`, as `docs/redis.md` demands. Those are all that run, which is seen from outside, because a primary that is cut off does
-//! not know. Only a replica whose link a storm has broken does not count, once the cluster has said so.
 
 use super::{ADDRESS, Connection, Database, Endpoint, SERVICE, add_service, parse_number};
-use crate::beside::{namespaces, side::Side};
+use crate::beside::side::Side;
 use std::{
     collections::BTreeSet,
     io::{self, BufRead, BufReader, Read, Write},
@@ -18,14 +14,10 @@ pub(crate) const PID_FILE: &str = "/run/redis/redis-server.pid";
 pub(crate) const PROGRAM: &str = "redis-server";
 /// Debian's `redis-server` is a link to this program, whose package starts no service.
 pub(crate) const EXECUTABLE: &str = "/usr/bin/redis-check-rdb";
-/// The title of a server that the cluster has taken out of its record.
-const LEFT_OUT: &str = "left-out";
 const SENTINEL_PORT: u16 = 26379;
 const PORT: u16 = 6379;
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
-/// How long the replicas have to confirm a write.
-const WAIT_MS: u64 = 1_000;
 
 /// What sets one service of Redis apart from others on the same nodes.
 #[derive(Clone, Copy)]
@@ -69,12 +61,12 @@ sync -f {folder}"
     }
 }
 
-/// How a client finds the primary, and when it takes a write for done.
+/// How a client finds the primary, and how long it waits for an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Manner {
-    /// It connects to the floating address, and waits for the replicas.
+    /// It connects to the floating address, and waits some seconds for each answer.
     Careful,
-    /// It connects to the floating address, takes the primary's word, and gives up on a connection soon.
+    /// It connects to the floating address, and gives up on a connection soon.
     Hasty,
     /// The same, but it asks a Sentinel for the primary.
     ThroughSentinel,
@@ -94,20 +86,12 @@ struct Session<'a> {
     socket: BufReader<TcpStream>,
 }
 
-/// Keeps the server on a node from replicating for a time, and marks it while it is not in the cluster's record.
-pub(crate) fn break_link_script(node: &str, seconds: u64) -> String {
+/// Keeps the server on a node from replicating for a time.
+pub(crate) fn break_link_script(seconds: u64) -> String {
     format!(
         r#": break the link
-ask() {{ [ "$(cat {PID_FILE})" = "$pid" ] && timeout 2 redis-cli "$@" >/dev/null; }}
-pid=$(cat {PID_FILE}) until=$(($(date +%s) + {seconds}))
-ask config set masterauth wrong && ask client kill type master || exit 1
-while [ "$(date +%s)" -lt $until ] && sleep 0.5; do
-	record=$(timeout 2 crm_attribute --quiet --name {SERVICE}-server-copies) || continue
-	case ${{record%% lineage*}} in *{node}*) title='{{title}}' ;; *) title={LEFT_OUT} ;; esac
-	ask config set proc-title-template "$title"
-done
-timeout 2 redis-cli config set proc-title-template '{{title}}' >/dev/null
-sleep 0.2
+timeout 2 redis-cli config set masterauth wrong >/dev/null && timeout 2 redis-cli client kill type master >/dev/null || exit 1
+sleep {seconds}
 timeout 2 redis-cli config set masterauth '' >/dev/null"#
     )
 }
@@ -149,23 +133,15 @@ impl<'a> Redis<'a> {
         }
     }
 
-    /// Counts the servers that run beside one primary and are not left out, even if they are paused or cut off.
-    fn running_replicas(&self) -> u64 {
-        let lab = self.side.dir();
-        let counts = |node: &&&str| {
-            let server = namespaces::running_process(lab, node, self.instance.pid_file, PROGRAM);
-            let title = |pid| namespaces::command_line(lab, node, pid).unwrap_or_default();
-            server.is_some_and(|pid| !title(pid).starts_with(LEFT_OUT))
-        };
-        (self.side.nodes().iter().filter(counts).count() as u64).saturating_sub(1)
-    }
-
     /// Returns the node from which all others replicate.
     pub(crate) fn primary(&self) -> io::Result<&'static str> {
         let info = self.session()?.ask("info replication")?.concat();
         let nodes = self.side.nodes().iter().zip(1..);
-        let primaries =
-            nodes.filter(|(_, number)| !info.contains(&format!("ip=192.0.2.{number},")));
+        // A replica behind the tunnel announces the name of its node.
+        let primaries = nodes.filter(|(node, number)| {
+            !info.contains(&format!("ip={node},"))
+                && !info.contains(&format!("ip=192.0.2.{number},"))
+        });
         match Vec::from_iter(primaries)[..] {
             [(primary, _)] => Ok(primary),
             _ => Err(io::Error::other("not all nodes replicate")),
@@ -240,15 +216,7 @@ impl Database for Redis<'_> {
 
 impl Connection for Session<'_> {
     fn write(&mut self, number: u64) -> io::Result<bool> {
-        if self.redis.manner != Manner::Careful {
-            return self.ask(&format!("sadd written {number}")).map(|_| true);
-        }
-        let running = self.redis.running_replicas();
-        self.ask(&format!("sadd written {number}"))?;
-        let confirmed = parse_number(&self.ask(&format!("wait {running} {WAIT_MS}"))?.concat())?;
-        let is_everywhere = confirmed + 1 == self.redis.side.nodes().len() as u64;
-        // A replica may have started meanwhile.
-        Ok(is_everywhere || confirmed >= running.max(self.redis.running_replicas()))
+        self.ask(&format!("sadd written {number}")).map(|_| true)
     }
 }
 

@@ -31,7 +31,7 @@ impl Administrator<'_> {
                 format!("systole service set {SERVICE} max_connections={limit} {OPTIONS}")
             }
             Fault::LinkBroken => {
-                let script = redis::break_link_script(node, step.until_s - step.from_s);
+                let script = redis::break_link_script(step.until_s - step.from_s);
                 self.give_on(node, &script);
                 return;
             }
