@@ -16,6 +16,9 @@ const USUAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// How the names of the variables with the parameters begin.
 pub(crate) const PREFIX: &str = "OCF_RESKEY_";
 
+/// How the names of the parameters with the meta attributes begin.
+const META: &str = "CRM_meta_";
+
 /// One call of an agent.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
@@ -96,7 +99,10 @@ impl Call {
     /// The same without what differs from one operation to the next.
     pub(crate) fn lasting(&self) -> Sent {
         let mut parameters = self.parameters.clone();
-        parameters.retain(|name, _| !name.starts_with("CRM_meta_") || name == "CRM_meta_on_node");
+        parameters.retain(|name, _| {
+            name.strip_prefix(META)
+                .is_none_or(|meta| ["on_node", "clone_max", "promoted_max"].contains(&meta))
+        });
         Sent {
             parameters,
             elapsed: Duration::ZERO,
@@ -113,6 +119,14 @@ impl Call {
         }
     }
 
+    pub(crate) fn with_meta(mut self, pairs: &[(&str, &str)]) -> Self {
+        for (name, value) in pairs {
+            self.parameters
+                .insert(format!("{META}{name}"), (*value).to_owned());
+        }
+        self
+    }
+
     /// The variables from which a child process reads the same parameters.
     pub(crate) fn variables(&self) -> impl Iterator<Item = (String, &String)> {
         let all = self.parameters.iter();
@@ -127,7 +141,7 @@ impl Call {
 
     /// Returns a meta attribute, whose name has underscores for hyphens.
     pub(crate) fn meta(&self, name: &str) -> Option<&str> {
-        self.parameter(&format!("CRM_meta_{name}"))
+        self.parameter(&format!("{META}{name}"))
     }
 
     /// Returns a parameter that is a time above zero, such as `2s`.

@@ -32,6 +32,15 @@ impl Activity {
         threads.filter_map(|it| Self::of(it.pid())).collect()
     }
 
+    /// Returns the same for the threads of a process that the kernel holds, as it does while they wait for a disk.
+    pub(crate) fn of_held_threads(pid: i32) -> Vec<Self> {
+        let threads = Entry::of(pid).threads();
+        let held =
+            threads.filter_map(|it| Some((it.pid(), it.status().filter(|it| it.state == 'D')?)));
+        held.map(|(id, it)| Self::new(id, it.state, it.switches))
+            .collect()
+    }
+
     pub(crate) fn is_runnable(&self) -> bool {
         self.is_runnable
     }

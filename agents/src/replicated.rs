@@ -10,6 +10,8 @@ pub(crate) mod relay;
 mod resident;
 mod shell;
 pub(crate) mod silence;
+pub(crate) mod stall;
+mod stand_in;
 mod tunnel;
 pub(crate) mod ways;
 pub(crate) mod worker;

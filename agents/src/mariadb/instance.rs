@@ -28,7 +28,9 @@ use crate::{
     replicated::{
         self, Driver, Remarks, Shell as _, comparison,
         guard::Guard,
-        log, silence,
+        log,
+        relay::locked,
+        silence,
         ways::{Endpoint, Way},
         worker,
     },
@@ -39,6 +41,7 @@ use process::remains::Process;
 use protocol::copies::{self, Advice, Report};
 use std::{
     mem,
+    sync::Mutex,
     time::{Duration, Instant},
 };
 
@@ -48,6 +51,9 @@ const SECOND_CHANCE: Duration = Duration::from_secs(1);
 const REJOINING_MS: u64 = 10_000;
 /// With less room than this, the server may be unable to extend its logs.
 const LEAST_ROOM_BYTES: u64 = 32 << 20;
+
+/// The last connection of a primary's monitor. The resident process falls back on it when clients have taken all others.
+static KEPT: Mutex<Option<(Process, Session)>> = Mutex::new(None);
 
 /// The instance on this node, for the time of one operation.
 pub(crate) struct Instance {
@@ -197,9 +203,24 @@ impl Driver for Instance {
             self.state.has_crashed = true;
             return Err(Failure::new(OcfCode::FailedPromoted, text));
         }
+        if let Found::Facts(facts) = &found
+            && is_primary
+            && self.has_hanging_disk(facts)
+        {
+            let verdict = silence::judge::<Self>(&self.call, true);
+            self.state.has_crashed |= verdict == Verdict::Failed;
+            // Nothing is asked of such a server before it is killed.
+            self.state.run.is_silent = true;
+            let text = "MariaDB cannot commit, because its disk does not answer";
+            return Err(silence::result(verdict, text, true));
+        }
         // A cluster that does not answer is no fault of the server.
         let tended = self.tend(found, Occasion::Monitor);
         tended.unwrap_or_else(|text| eprintln!("{text}"));
+        if self.call.is_recurring() {
+            let session = self.session.take().filter(|_| is_primary);
+            *locked(&KEPT) = self.state.process.zip(session);
+        }
         Ok(match is_primary {
             true => OcfCode::RunningPromoted,
             false => OcfCode::Success,
@@ -420,8 +441,20 @@ impl Instance {
             }
             return Found::NoServer;
         };
+        self.state.run.lack_of_room = None;
+        let kept = |mishap: Mishap| {
+            let is_full =
+                matches!(&mishap, Mishap::Failed(text) if text.contains("Too many connections"));
+            let kept = locked(&KEPT).take_if(|(of, _)| is_full && *of == server.process);
+            let Some((_, session)) = kept else {
+                return Err(mishap);
+            };
+            self.state.run.lack_of_room = Some(mishap.into());
+            Ok(session)
+        };
         let answer = server
             .session(&self.settings, until)
+            .or_else(kept)
             .and_then(|mut session| Facts::ask(&mut session, until).map(|facts| (session, facts)));
         let is_starting =
             self.state.run.is_starting && !hang::is_process_suspended(server.process.id());

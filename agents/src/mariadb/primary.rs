@@ -19,8 +19,9 @@ use super::{
     transfer,
 };
 use crate::{
+    hang::Activity,
     programs::{Mishap, in_seconds},
-    replicated::{Shell as _, wall_ms, worker},
+    replicated::{Shell as _, silence, wall_ms, worker},
     scratch::now_ms,
 };
 use connections::Hold;
@@ -77,6 +78,24 @@ impl Instance {
             self.state.sender = Some(worker::spawn::<Self>(&self.call, transfer::ACTION)?);
         }
         self.report(facts, &record, problem)
+    }
+
+    /// Whether a client's statement waits, and a thread has stood still in the kernel for the `hang_timeout` while nothing was committed.
+    pub(super) fn has_hanging_disk(&mut self, facts: &Facts) -> bool {
+        let query = "SELECT 1 FROM information_schema.processlist WHERE command IN ('Query', 'Execute', 'Killed') AND time > 0 LIMIT 1";
+        let slow = self
+            .session()
+            .and_then(|it| Ok(it.rows(query, in_seconds(1))?));
+        let server = self
+            .state
+            .process
+            .filter(|_| !slow.is_ok_and(|it| it.is_empty()));
+        let held = server.map_or_default(|it| Activity::of_held_threads(it.id()));
+        let stuck_ms = self
+            .leading()
+            .stall
+            .judge(facts.position.count(), &held, now_ms());
+        stuck_ms >= silence::timeout_ms(&self.call)
     }
 
     /// Returns the record, if it names this run of the server as the primary.

@@ -23,6 +23,12 @@ impl Instance {
                 "correct that, or give the service another replication_password; the agent tries again at every monitor",
             )
         });
+        let of_room = run.lack_of_room.as_ref().map(|text| {
+            Advice::new(
+                format!("The primary of {service} on {me} REFUSES NEW CONNECTIONS: {text}"),
+                "raise max_connections, or let the clients open fewer",
+            )
+        });
         let of_settings = (!run.unrestored.is_empty()).then(|| {
             let settings = Vec::from_iter(run.unrestored.values().map(String::as_str)).join(", ");
             Advice::new(
@@ -34,7 +40,13 @@ impl Instance {
             State::Primary => self.problem_of_tables(&service)?,
             _ => None,
         };
-        let all = [report.problem.take(), of_account, of_settings, of_tables];
+        let all = [
+            report.problem.take(),
+            of_room,
+            of_account,
+            of_settings,
+            of_tables,
+        ];
         report.problem = all.into_iter().flatten().reduce(|one, other| {
             Advice::new(
                 format!("{}. {}", one.what, other.what),

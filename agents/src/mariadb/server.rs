@@ -98,7 +98,10 @@ impl Server {
 
     pub(super) fn kill(&self, until: Instant) -> Result<(), String> {
         let pid = self.process.id();
-        match self.signal(Signal::KILL, until) {
+        // Most waits for a disk end in a moment. A process that the kernel holds for longer runs none of its own code again.
+        let is_over = || !self.process.is_alive() || programs::is_doomed(pid);
+        match self.signal(Signal::KILL, until.min(in_seconds(3))) || programs::wait(until, is_over)
+        {
             true => Ok(()),
             false => Err(format!("MariaDB's process {pid} has survived SIGKILL")),
         }
@@ -123,7 +126,7 @@ fn lock_holder(settings: &Settings) -> Option<Process> {
     let pid = holder.ok()??;
     // The server's user could have linked that file to one that another user's process locks.
     let is_owners = Entry::of(pid).owner()? == settings.owner.uid;
-    Process::with_id(pid).filter(|_| is_owners)
+    Process::with_id(pid).filter(|_| is_owners && !programs::is_doomed(pid))
 }
 
 /// Returns a `server_id` that no server has had before, as far as chance allows.

@@ -1,7 +1,7 @@
 //! What the agent remembers from one operation to the next, until the node boots.
 
 use super::rules::{acknowledgers::Wait, backlog::Backlog, gtid::Position, prepared::Differences};
-use crate::{listening::Addresses, scratch::Remembered};
+use crate::{listening::Addresses, replicated::stall::Stall, scratch::Remembered};
 use process::remains::Process;
 use replication::{Nodes, new_copy::Attempts};
 use serde::{Deserialize, Serialize};
@@ -42,6 +42,8 @@ pub(super) struct Run {
     pub(super) truncates: bool,
     /// The server has left the last question unanswered.
     pub(super) is_silent: bool,
+    /// Why the server refuses new connections, while the agent works through one that it has kept.
+    pub(super) lack_of_room: Option<String>,
     pub(super) has_account: bool,
     pub(super) account_failure: Option<String>,
     /// The server has run with a setting under which it does not sync, and its logs have not been synced since.
@@ -69,6 +71,7 @@ pub(super) struct Leading {
     /// The server's count of commits without an acknowledgement, as it was before the standbys were recorded.
     pub(super) unacknowledged: Option<u64>,
     pub(super) wait: Option<Wait>,
+    pub(super) stall: Stall,
     /// The options by which the server leaves writes out of its binary log, once the server has told them.
     pub(super) filters: Option<Vec<String>>,
     /// The acknowledgers that have no report, the record's serial at which that was first seen, and when.

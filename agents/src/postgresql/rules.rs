@@ -12,5 +12,4 @@ pub(super) mod overrides;
 pub(super) mod replay;
 pub(super) mod resumption;
 pub(super) mod slots;
-pub(super) mod stall;
 pub(super) mod synchronous;

@@ -3,13 +3,13 @@
 use super::rules::{
     copy::Remedy,
     replay::Watch,
-    stall::Stall,
     synchronous::{ReplayWaits, Waits},
 };
 pub(super) use crate::scratch::{now_ms, read, write};
 use crate::{
     call::Call,
     listening::Addresses,
+    replicated::stall::Stall,
     scratch::{self, Remembered},
 };
 use process::remains::Process;

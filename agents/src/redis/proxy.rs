@@ -122,6 +122,13 @@ impl Duty for Proxy {
             },
         }
     }
+
+    fn is_blocking(&self) -> bool {
+        self.0.as_ref().is_some_and(|Session { shared, .. }| {
+            after(LASTING_MS, &shared.lagging).is_some()
+                || after(LASTING_MS, &shared.trouble).is_some()
+        })
+    }
 }
 
 impl Session {

@@ -56,6 +56,7 @@ type Watching<Access> = (Order<Access>, Arc<Mutex<Shared>>);
 #[derive(Default)]
 struct Shared {
     is_dismissed: bool,
+    is_holding: bool,
     /// Since when the guard has not worked, and why.
     trouble: Option<(u64, String)>,
 }
@@ -137,6 +138,11 @@ impl<S: Sensor> Duty for Guard<S> {
         (now_ms() >= since_ms + LASTING_MS).then_some(text)
     }
 
+    fn is_blocking(&self) -> bool {
+        let mut all = self.watching.iter();
+        all.any(|(_, shared)| locked(shared).is_holding)
+    }
+
     fn clean_up(order: &Self::Order) {
         log(Hold::of(order.port)
             .discard()
@@ -187,6 +193,7 @@ fn watch<S: Sensor>(order: &Order<S::Access>, shared: &Mutex<Shared>) {
             (false, false) => Ok(()),
         };
         is_holding = is_wanted || changed.is_err();
+        shared.is_holding = is_holding;
         let changed = changed.map_err(|error| format!("cannot hold back its answers: {error}"));
         let error = found.clone().and(changed).and(sample).err();
         shared.trouble =
@@ -272,7 +279,9 @@ mod tests {
             assert!(programs::wait(in_seconds(30), || hold.is_on().unwrap()));
         };
 
+        assert!(!guard.is_blocking());
         commit();
+        assert!(guard.is_blocking());
         let mut client = answer(first);
         assert_eq!(read(&mut answer(replica), 30_000), Ok(1));
         assert_eq!(read(&mut client, 300), Err(ErrorKind::WouldBlock));

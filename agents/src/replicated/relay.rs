@@ -14,7 +14,7 @@ use super::{
     tunnel::{Entrance, Exit, Tunnel},
 };
 use crate::{
-    call::{Call, Failure},
+    call::{Call, Failure, Sent},
     programs::{self, in_seconds},
     scratch,
 };
@@ -45,6 +45,9 @@ pub(crate) trait Duty: Send + Sized + 'static {
     /// Follows an order, which is mostly the same as before. A relay that replaces another gets that one's last order at once.
     fn obey(&mut self, order: Option<&Self::Order>) -> Self::Status;
 
+    /// Whether it keeps the answers to clients waiting for a standby that seems lost.
+    fn is_blocking(&self) -> bool;
+
     /// Undoes what a relay that has been killed with this order may have left. The server has ended.
     fn clean_up(_order: &Self::Order) {}
 }
@@ -55,6 +58,7 @@ type Status<D> = <<D as Driver>::Duty as Duty>::Status;
 /// One line of JSON on a new connection. The answer is a `Result` whose error is a text.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request<Order> {
+    /// While the duty is blocking, the answer has the parameters of the copy.
     Ping,
     Exit(Exit),
     Entrance(SocketAddrV4, Entrance),
@@ -118,7 +122,7 @@ pub(super) fn ask<D: Driver, T: DeserializeOwned>(
             Err(_) => Folder::create::<D>(call, RELAY, RELAY).inspect(await_start)?,
         };
         let once = || Ok(serde_json::from_slice(&folder.exchange(request)?)?);
-        once().or_else(|_: io::Error| revive(&folder).and_then(|()| once()))
+        once().or_else(|_: io::Error| revive(&folder).and_then(|_| once()))
     };
     exchange().map_err(|error| format!("the relay of the agent does not work: {error}"))?
 }
@@ -127,25 +131,28 @@ pub(super) fn exists<D: Driver>(call: &Call) -> bool {
     Folder::open::<D>(call, RELAY).is_ok()
 }
 
-/// Replaces a relay that has died or hangs.
-pub(super) fn keep<D: Driver>(call: &Call) {
+/// Replaces a relay that has died or hangs. While the relay keeps clients waiting, returns a call with the parameters of the copy.
+pub(super) fn keep<D: Driver>(call: &Call) -> Option<Call> {
     // The next tick tries again.
-    let _ = Folder::open::<D>(call, RELAY).and_then(|folder| revive(&folder));
+    let answer = revive(&Folder::open::<D>(call, RELAY).ok()?).ok()??;
+    let answer: Result<Option<Sent>, String> = serde_json::from_slice(&answer).ok()?;
+    Some(call.with(answer.ok()??))
 }
 
-/// The keeper and an operation may both do this at once. Of two new relays, only one gets the lock.
-fn revive(folder: &Folder) -> io::Result<()> {
+/// Returns the answer of a relay that answers at once. The keeper and an operation may both do this at the same time. Of two new relays,
+/// only one gets the lock.
+fn revive(folder: &Folder) -> io::Result<Option<Vec<u8>>> {
     let holder = folder.holder(RELAY);
     let ping = || folder.exchange(&Request::<()>::Ping);
     match ping() {
-        Ok(answer) if !answer.is_empty() => return Ok(()),
+        Ok(answer) if !answer.is_empty() => return Ok(Some(answer)),
         Err(error) if error.kind() == io::ErrorKind::TimedOut => {}
         // It may be starting.
         _ if programs::wait(in_seconds(START_S), || {
             folder.holder(RELAY).is_none() || ping().is_ok()
         }) && ping().is_ok() =>
         {
-            return Ok(());
+            return Ok(None);
         }
         _ => {}
     }
@@ -156,7 +163,7 @@ fn revive(folder: &Folder) -> io::Result<()> {
         folder.spawn(RELAY)?;
         await_start(folder);
     }
-    Ok(())
+    Ok(None)
 }
 
 fn await_start(folder: &Folder) {
@@ -227,7 +234,14 @@ struct Relay<D: Driver> {
 impl<D: Driver> Relay<D> {
     fn answer(&self, request: Request<Order<D>>) -> Result<Value, String> {
         match request {
-            Request::Ping => self.tunnel.ping()?,
+            Request::Ping => {
+                self.tunnel.ping()?;
+                // A duty that is busy with an order has somebody who looks after it.
+                let is_blocking = self.duty.try_lock().is_ok_and(|it| it.is_blocking());
+                let exit = is_blocking.then(|| locked(&self.plan).exit.clone());
+                return serde_json::to_value(exit.flatten().map(|it| it.call))
+                    .map_err(|error| error.to_string());
+            }
             Request::Exit(exit) => {
                 self.save(|plan| plan.exit = Some(exit.clone()));
                 self.tunnel.open_exit(exit)?;

@@ -1,8 +1,9 @@
 //! The resident process of a copy, which recurring monitors merely ask, and its keeper.
 //!
 //! The resident process looks at the copy only while a monitor waits for the answer, with that monitor's parameters, and under the lock
-//! that every operation takes. So it rests in maintenance and without the daemons, and never acts beside another operation or beside the
-//! agent of another release. Nothing is lost with it, because it saves what it knows as any operation does.
+//! that every operation takes. So it rests without the daemons, and never acts beside another operation or beside the agent of another
+//! release. In maintenance, only the [stand-in](stand_in) for a monitor asks it. Nothing is lost with it, because it saves what it knows as
+//! any operation does.
 //!
 //! The keeper replaces a resident process or a relay that has died or hangs, and the resident process does the same for the keeper. A process is
 //! killed before it is replaced, so it never wakes up again.
@@ -10,7 +11,7 @@
 use super::{
     Driver,
     folder::{Folder, KEEP, SERVE, START_S, TICK, accept},
-    named_server, relay, silence,
+    named_server, relay, silence, stand_in,
 };
 use crate::{
     call::{self, Call, Failure},
@@ -155,7 +156,10 @@ pub(super) fn keep<D: Driver>(call: &Call) -> Result<(), Failure> {
                 !folder.exists() || folder.connect().is_ok()
             });
         }
-        relay::keep::<D>(call);
+        if let Some(monitor) = relay::keep::<D>(call).and_then(stand_in::monitor) {
+            // The cluster finds out about a failure when it manages the copy again.
+            let _ = ask(&folder, &monitor);
+        }
         thread::sleep(TICK);
         reap();
     }

@@ -58,7 +58,7 @@ pub(super) struct Exit {
     pub(super) port: u16,
     /// The ports of this node to which it leads.
     pub(super) targets: Vec<u16>,
-    /// The parameters with which the agent answers a comparison.
+    /// The parameters with which the agent works while no operation runs.
     pub(super) call: call::Sent,
 }
 

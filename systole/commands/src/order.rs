@@ -228,9 +228,6 @@ impl Order {
     ) -> Result<bool, Failure> {
         if !manner.no_undo {
             self.refuse_repeated_harm()?;
-            if let Some(end) = self.forecast.as_ref().and_then(|f| f.end.as_ref()) {
-                copies::refuse_blocking(&self.before, end)?;
-            }
         }
         match question {
             _ if manner.dry_run => report.line("Nothing was changed (--dry-run)."),

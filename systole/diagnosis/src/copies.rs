@@ -7,7 +7,7 @@ use cib::{
 };
 use protocol::copies::{self, Report, State};
 use replication::{Record, record::PROPERTY};
-use scheduler::view::{Node, Resource, Role, View};
+use scheduler::view::{Node, Role, View};
 use serde::{Serialize, Serializer, ser::SerializeMap as _};
 use std::{collections::BTreeMap, fmt};
 
@@ -51,30 +51,17 @@ pub fn all(document: &Element, view: &View) -> Vec<Copy> {
 }
 
 /// Returns the outermost resources whose commits wait for standbys that do not run, each with the nodes of those standbys.
-///
-/// Only a primary that is looked after drops a standby. Its agent cannot report this, because it is not called.
-pub fn blocked(document: &Element, view: &View) -> BTreeMap<String, Vec<String>> {
-    lacking_standbys(document, view, |primary, node| {
-        node.maintenance || primary.maintenance || !primary.managed
-    })
-}
-
-/// The same for the primaries that `is_stuck` chooses, which is also told the node of each.
-pub(crate) fn lacking_standbys(
-    document: &Element,
-    view: &View,
-    is_stuck: impl Fn(&Resource, &Node) -> bool,
-) -> BTreeMap<String, Vec<String>> {
+pub(crate) fn lacking_standbys(document: &Element, view: &View) -> BTreeMap<String, Vec<String>> {
     let servers = || {
         view.resources
             .iter()
             .filter(|it| Agent::named(&it.agent).has(Capability::WaitsForStandbys))
     };
-    let stuck = servers().filter(|it| {
+    let primaries = servers().filter(|it| {
         let mut nodes = in_service::serves_on(view, it);
-        in_service::role_of(it) == Role::Promoted && nodes.any(|node| is_stuck(it, node))
+        in_service::role_of(it) == Role::Promoted && nodes.next().is_some()
     });
-    let blocked = stuck.filter_map(|primary| {
+    let blocked = primaries.filter_map(|primary| {
         let record = property(document, &format!("{}{PROPERTY}", primary.name))?;
         let mut missing = Vec::from_iter(record.parse::<Record>().ok()?.copies().cloned());
         let instances = servers().filter(|it| it.name == primary.name);

@@ -711,7 +711,6 @@ impl Answer {
             false => Vec::new(),
         };
         problems.extend(copies::without_primary(&reported));
-        problems.extend(copies::blocked(cib, view).filter(|_| cluster.quorum));
         problems.extend(copies::undropped(cib, view, &reported, cluster.quorum));
         problems.extend(checks::silent(cib, view));
         problems.extend(converted::problems(cib, view));

@@ -25,21 +25,6 @@ pub(crate) fn in_lines<'a>(problems: impl Iterator<Item = &'a Advice>) -> String
     String::from_iter(BTreeSet::from_iter(lines))
 }
 
-/// Refuses a change after which commits would wait without end. `end` is the state that is predicted.
-pub(super) fn refuse_blocking(before: &Element, end: &View) -> Result<(), Failure> {
-    let known = copies::blocked(before, &View::of(before, time::now_s()));
-    let mut all = copies::blocked(before, end).into_iter();
-    let Some((resource, nodes)) = all.find(|(resource, _)| !known.contains_key(resource)) else {
-        return Ok(());
-    };
-    let text = format!(
-        "nothing was changed: all commits of {resource} would wait for {}, because a primary that is in maintenance or unmanaged \
-         cannot drop a standby\nStop the standby before the maintenance, or after it.\nTo accept the outage: --no-undo",
-        nodes.join(", ")
-    );
-    Err(Failure::new(exit::UNSAFE, text))
-}
-
 /// Warns of the databases that are only in memory, and whose primary ends without a successor on another node.
 pub(super) fn erased(before: &Element, forecast: &Forecast) -> Vec<String> {
     let later = forecast.end.as_ref().map(instances::of).unwrap_or_default();

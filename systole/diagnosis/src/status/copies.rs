@@ -35,20 +35,6 @@ pub(super) fn without_primary(copies: &[Copy]) -> Vec<Problem> {
         .collect()
 }
 
-/// The databases that acknowledge nothing until a standby is back or their maintenance ends.
-pub(super) fn blocked(cib: &Element, view: &View) -> impl Iterator<Item = Problem> {
-    crate::copies::blocked(cib, view).into_iter().map(|(resource, nodes)| {
-        let nodes = nodes.join(", ");
-        problem(
-            format!(
-                "The primary of {resource} is in maintenance or unmanaged, so it cannot drop a standby: COMMITS WAIT for {nodes}, \
-                 unless you have released them by hand."
-            ),
-            format!("let the cluster manage the primary again, or let {resource} run on {nodes}"),
-        )
-    })
-}
-
 /// The databases that acknowledge nothing until their primary has dropped a standby whose node is gone.
 pub(super) fn undropped(
     cib: &Element,
@@ -56,18 +42,16 @@ pub(super) fn undropped(
     reported: &[Copy],
     has_quorum: bool,
 ) -> Vec<Problem> {
-    let blocked = crate::copies::blocked(cib, view);
     let is_explained = |resource: &String| {
         let mut own = reported.iter().filter(|it| it.resource == *resource);
-        has_quorum && blocked.contains_key(resource)
-            || own.any(|it| it.report.state == State::Primary && it.report.problem.is_some())
+        own.any(|it| it.report.state == State::Primary && it.report.problem.is_some())
     };
     // A node that was stopped in maintenance has left its server running.
     let is_gone = |name: &String| {
         let mut nodes = view.nodes.iter();
         nodes.any(|it| it.name == *name && !it.online && !it.maintenance)
     };
-    let mut all = crate::copies::lacking_standbys(cib, view, |_, _| true);
+    let mut all = crate::copies::lacking_standbys(cib, view);
     all.values_mut().for_each(|nodes| nodes.retain(is_gone));
     all.retain(|resource, nodes| !nodes.is_empty() && !is_explained(resource));
     let (why, next) = match has_quorum {

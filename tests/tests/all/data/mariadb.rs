@@ -13,6 +13,7 @@ mod options;
 mod recovery;
 mod replicas;
 mod series;
+mod sickness;
 mod tables;
 
 use super::redis_upgrade::{UPGRADE, of_last_release};

@@ -30,6 +30,8 @@ fn no_answer_passes_a_replica_that_is_in_the_record() {
     let silent = other(first);
     redis.wait_for_synchronous(2);
     cluster.run("crm_attribute -n maintenance-mode -v true && crm_resource --wait");
+    // Without the daemons, the record cannot change.
+    cluster.on(first, "systole cluster stop");
     cluster.on(silent, FREEZE_REDIS);
     for host in [ADDRESS, first] {
         let write = format!("timeout 2 redis-cli -h {host} incr unanswered; echo $?");
@@ -45,9 +47,9 @@ fn no_answer_passes_a_replica_that_is_in_the_record() {
         assert!(said.trim() == "124" || said.contains("refused"), "{said}");
         said.trim() == "124"
     });
-    assert_has(&redis.record(), silent);
 
-    cluster.on(first, &format!("crm_resource --refresh -N {first}"));
+    // The maintenance goes on, so no monitor runs.
+    cluster.on(first, "systole cluster start");
     WAIT.until("the primary answers", || redis.ask("set probe 1") == "OK");
     assert!(!redis.record().contains(silent));
     cluster.on(silent, &FREEZE_REDIS.replace("STOP", "CONT"));

@@ -136,7 +136,7 @@ fn a_running_replica_changes_to_the_tunnel_and_loses_no_commit() {
     database.assert_no_copy_was_replaced();
 }
 
-/// In maintenance, the agent does not stop waiting for the replica. So only that replica can end the hold.
+/// Without the daemons, the agent does not stop waiting for the replica. So only that replica can end the hold.
 #[test]
 #[ignore = "slow: needs a lab"]
 fn a_cancelled_commit_is_answered_only_when_the_replica_has_it() {
@@ -145,6 +145,7 @@ fn a_cancelled_commit_is_answered_only_when_the_replica_has_it() {
     };
     let (cluster, (primary, replica)) = (&database.site.cluster, database.roles());
     cluster.run("crm_attribute --name maintenance-mode --update true && crm_resource --wait");
+    cluster.on(primary, "systole cluster stop");
     let log_in = || Server::at(ADDRESS)?.log_in_as_writer();
     let mut session = on_guest(&cluster.lab.dir(), log_in).unwrap();
     let id = session.query("select connection_id()").unwrap().remove(0);
@@ -164,6 +165,7 @@ fn a_cancelled_commit_is_answered_only_when_the_replica_has_it() {
     database.signal_server(replica, "CONT");
     WAIT.until("the answer arrives", || session.finish().is_ok());
     database.wait_for_answer(replica, LOOK_UP, "1");
+    cluster.on(primary, "systole cluster start");
     cluster.run("crm_attribute --name maintenance-mode --delete");
     database.assert_recovers();
     database.assert_no_copy_was_replaced();

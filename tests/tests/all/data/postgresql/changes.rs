@@ -5,22 +5,20 @@ use tests::assert_has;
 
 #[test]
 #[ignore = "slow: needs a lab"]
-fn commits_that_wait_in_maintenance_are_predicted_and_shown() {
+fn a_primary_in_maintenance_goes_on_without_a_standby_that_has_stopped() {
     let Some(mut database) = Database::up("PostgreSQL without a standby in maintenance", "") else {
         return;
     };
     let cluster = &database.site.cluster;
-    cluster.run("systole node maintenance alpha");
-    assert_has(
-        &cluster.refused("systole node standby gamma", 107),
-        "all commits of db would wait for gamma",
-    );
-    assert!(!database.site.status("alpha").contains("COMMITS WAIT"));
-    cluster.run("systole node standby gamma --no-undo");
-    assert_has(&database.site.status("alpha"), "COMMITS WAIT for gamma");
-    assert_eq!(database.ask("alpha", "create table unconfirmed ()"), "");
-    cluster.run("systole node online alpha --hold 0");
+    cluster.run("systole node maintenance alpha && systole node standby gamma");
     database.write();
+    let cluster = &database.site.cluster;
+    assert!(
+        !cluster
+            .run("crm_attribute -G -q -n db-server-copies")
+            .contains("gamma")
+    );
+    cluster.run("systole node online alpha --hold 0");
     // The maintenance of a standby does not keep the primary from dropping another.
     database.standby(&["gamma"], "off");
     database.wait_for_standbys(2);
