@@ -24,11 +24,11 @@ pub struct Wait {
 }
 
 impl Wait {
-    /// A server that does nothing has `hang_ms`, if that is set. Any other server has `busy_ms`.
+    /// A server that does nothing has `hang_ms`. Any other server has `busy_ms`.
     #[must_use]
-    pub fn new(hang_ms: Option<u64>, busy_ms: u64) -> Self {
+    pub fn new(hang_ms: u64, busy_ms: u64) -> Self {
         Self {
-            hang_ms: hang_ms.unwrap_or(u64::MAX),
+            hang_ms,
             busy_ms,
             waited_ms: 0,
             still_ms: 0,
@@ -37,18 +37,17 @@ impl Wait {
 
     /// The same in a promotion, whose timeout allows for a long replay, and is far too long for a single answer.
     #[must_use]
-    pub fn in_promotion(hang_ms: Option<u64>, busy_ms: u64) -> Self {
-        let hang_ms = hang_ms.unwrap_or(USUAL_TIMEOUT_MS);
+    pub fn in_promotion(hang_ms: u64, busy_ms: u64) -> Self {
         let most_ms = hang_ms
             .max(USUAL_TIMEOUT_MS)
             .saturating_mul(BUSY_IN_PROMOTION);
-        Self::new(Some(hang_ms), busy_ms.min(most_ms))
+        Self::new(hang_ms, busy_ms.min(most_ms))
     }
 
     /// The wait for a server that has already been found silent. Only its monitor waits longer.
     #[must_use]
     pub fn second_chance(busy_ms: u64) -> Self {
-        Self::new(None, busy_ms.min(SECOND_CHANCE_MS))
+        Self::new(u64::MAX, busy_ms.min(SECOND_CHANCE_MS))
     }
 
     /// How long to wait for the answer to the next question. The server may have begun to hang in the middle of the first question, so
@@ -127,11 +126,10 @@ mod tests {
 
     #[test]
     fn a_server_that_does_nothing_has_the_time_of_a_hang_and_a_busy_one_has_more() {
-        let monitor = Wait::new(Some(6_000), 25_000);
+        let monitor = Wait::new(6_000, 25_000);
         assert_eq!(questions(monitor, true), [2_000, 4_000]);
         assert_eq!(questions(monitor, false), [2_000, 4_000, 19_000]);
-        assert_eq!(questions(Wait::new(None, 25_000), true), [25_000]);
-        let promotion = Wait::in_promotion(None, 500_000);
+        let promotion = Wait::in_promotion(6_000, 500_000);
         assert_eq!(questions(promotion, false), [2_000, 4_000, 24_000]);
         assert_eq!(questions(Wait::second_chance(25_000), false), [1_000]);
     }

@@ -409,7 +409,7 @@ impl Instance {
             return self.glance();
         }
         let (hang_ms, busy_ms) = (
-            Some(silence::timeout_ms(&self.call)),
+            silence::timeout_ms(&self.call),
             silence::busy_ms(&self.call),
         );
         let wait = match self.is_promotion {

@@ -26,7 +26,7 @@ use super::{
 use crate::{
     call::{self, Call, Failure},
     cluster::Cluster,
-    hang::{self, Activity},
+    hang::Activity,
     interfaces,
     programs::{self, Mishap, Owner, in_seconds},
     replicated::{
@@ -282,11 +282,7 @@ impl Driver for Instance {
             }
             eprintln!("{text}");
         }
-        if let Some(text) = self
-            .stuck
-            .take()
-            .filter(|_| self.call.parameter(hang::TIMEOUT).is_some())
-        {
+        if let Some(text) = self.stuck.take() {
             return Err(self.silence(text));
         }
         Ok(match is_primary {
@@ -473,13 +469,10 @@ impl Instance {
         guard::end::<Self, _>(&self.call);
     }
 
-    /// The result for a server that does not answer. Without a `hang_timeout`, that is always a failure.
+    /// The result for a server that does not answer.
     fn silence(&mut self, text: &str) -> Failure {
         let is_primary = self.is_primary();
-        let verdict = match self.call.parameter(hang::TIMEOUT) {
-            Some(_) => silence::judge::<Self>(&self.call, is_primary),
-            None => Verdict::Failed,
-        };
+        let verdict = silence::judge::<Self>(&self.call, is_primary);
         self.state.has_crashed |= verdict == Verdict::Failed;
         silence::result(verdict, text, is_primary)
     }
@@ -566,7 +559,7 @@ impl Instance {
     /// A postmaster that does not even wake up for a new connection does nothing.
     fn facts_unless_hung(&self) -> Result<Facts, Mishap> {
         let (hang_ms, busy_ms) = (
-            silence::given_timeout_ms(&self.call),
+            silence::timeout_ms(&self.call),
             silence::busy_ms(&self.call),
         );
         let wait = match self.is_promotion {

@@ -35,7 +35,7 @@ impl Instance {
             .is_some_and(|it| it.has_heir || Activity::stands_still(it.activity, activity()));
         let (mut before, waited_ms) = self.unanswered.take().unwrap_or_default();
         let mut wait = Wait::new(
-            Some(silence::timeout_ms(&self.call)),
+            silence::timeout_ms(&self.call),
             waited_ms + silence::busy_ms(&self.call),
         );
         wait.note_silence(waited_ms, false);

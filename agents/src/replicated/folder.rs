@@ -153,7 +153,7 @@ impl Folder {
                 (!read.as_ref().is_err_and(is_late)).then_some(read)
             };
             let activity = || Activity::of(self.holder(self.listener)?);
-            let read = silence::ask(Wait::new(Some(HANG_MS), BUSY_MS), receive, activity);
+            let read = silence::ask(Wait::new(HANG_MS, BUSY_MS), receive, activity);
             match read
                 .ok_or_else(|| io::Error::new(io::ErrorKind::TimedOut, "it does not answer"))??
             {

@@ -16,14 +16,10 @@ use std::time::{Duration, Instant};
 /// How much of an operation's timeout a busy server has.
 const BUSY_PERCENT: u32 = 85;
 
-/// The parameter `hang_timeout` in milliseconds, if it is set.
-pub(crate) fn given_timeout_ms(call: &Call) -> Option<u64> {
-    call.time(hang::TIMEOUT).ok().flatten().map(milliseconds)
-}
-
-/// The same, or else its usual value.
+/// The parameter `hang_timeout` in milliseconds.
 pub(crate) fn timeout_ms(call: &Call) -> u64 {
-    given_timeout_ms(call).unwrap_or(USUAL_TIMEOUT_MS)
+    let given = call.time(hang::TIMEOUT).ok().flatten();
+    given.map_or(USUAL_TIMEOUT_MS, milliseconds)
 }
 
 /// The time that a busy server has left in this operation.
