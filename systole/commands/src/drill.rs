@@ -244,7 +244,9 @@ impl Outlook {
                 |name| forecast.before.get(name).promoted != forecast.during.get(name).promoted;
             differs(top) || differs(id)
         };
+        objections.extend(crate::pgsql::lost_slots(&cib, ends));
         let mut warnings = crate::pgsql::warnings(&cib, ends);
+        warnings.retain(|it| !objections.contains(it));
         warnings.extend(diagnosis::checks::caveat(&unchecked));
         let routed = probes.iter().filter(|it| checks::is_routed(&cib, it));
         warnings.extend(routed.map(|probe| {

@@ -28,6 +28,11 @@ pub(crate) fn warnings(document: &Element, ends: impl Fn(&str, &str) -> bool) ->
              copy. To let the service look after itself: systole service convert {name}"
         ))
     });
+    losing.chain(lost_slots(document, &ends)).collect()
+}
+
+/// The same for the logical slots alone.
+pub(crate) fn lost_slots(document: &Element, ends: impl Fn(&str, &str) -> bool) -> Vec<String> {
     let without_slots = protocol::copies::all(document).filter_map(|(_, id, report)| {
         let slots = Remarks::of(&report).slots_at_risk.join(", ");
         let top = config::section(document, "resources").find(|top| top.find_id(id).is_some())?;
@@ -36,7 +41,7 @@ pub(crate) fn warnings(document: &Element, ends: impl Fn(&str, &str) -> bool) ->
             "If another node becomes the primary of {name}, THESE LOGICAL SLOTS ARE LOST, and their consumers miss changes: {slots}"
         ))
     });
-    losing.chain(without_slots).collect()
+    without_slots.collect()
 }
 
 /// A problem for each service whose standbys would go on looking for their primary at an address that a change takes away.

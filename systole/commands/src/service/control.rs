@@ -215,6 +215,14 @@ impl Move {
         if end.is_some_and(|end| goal(end) != Goal::Reached) {
             return Err(self.hopeless(&id, to.as_deref()));
         }
+        let demotes = |_: &str, id: &str| order.forecast.iter().any(|it| it.demotes.contains(id));
+        if let Some(loss) = crate::pgsql::lost_slots(&document, demotes).first() {
+            let text = format!(
+                "nothing was changed. {loss}\nLet the consumers finish, and drop these slots with pg_drop_replication_slot. \
+                 To accept the loss: systole node standby {from}"
+            );
+            return Err(Failure::new(exit::UNSAFE, text));
+        }
         let [before, after] = [&present, end.unwrap_or(&present)].map(Placement::of);
         let switches = crate::routes::switches(&document, &before, &after);
         order.warnings = crate::routes::obstacles(&source, &present, &switches);

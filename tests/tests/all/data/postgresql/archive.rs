@@ -103,9 +103,14 @@ fn a_move_names_the_slots_that_it_loses_and_waits_for_no_consumer() {
     );
     database.write();
     database.wait_for_status("alpha", "these logical slots are lost: changes");
+    let cluster = &database.site.cluster;
     assert_has(
-        &database.service("move db beta --timeout 30s"),
+        &cluster.refused("systole service move db beta --yes", 107),
         "THESE LOGICAL SLOTS ARE LOST",
+    );
+    assert_eq!(database.site.primary(), "alpha");
+    cluster.run(
+        "systole node standby alpha --timeout 30s --hold 0 && systole node online alpha --hold 0",
     );
     database.wait_for_standbys(2);
     database.service("move db alpha");
