@@ -14,6 +14,7 @@ mod events;
 mod facts;
 mod instance;
 mod inventory;
+mod leftovers;
 mod new_copy;
 mod options;
 mod peers;

@@ -180,6 +180,9 @@ impl Driver for Instance {
             (self.state.attempts, self.state.failed_promotion) = Default::default();
         }
         if !self.state.is_started {
+            if !self.call.is_recurring() {
+                log(self.release());
+            }
             return Ok(OcfCode::NotRunning);
         }
         let found = self.look();

@@ -1,7 +1,9 @@
 //! Tests a primary that still answers queries, but cannot commit.
 
-use super::{DISK, Database, WAIT, address_of};
+use super::{DISK, Database, WAIT, address_of, adoption::change_by_hand};
 use tests::cluster::Cluster;
+
+const INSERT: &str = "insert into app.written values (0)";
 
 /// Thaws the disk even if the test fails, because no process can end while it waits for that.
 struct Frozen<'a>(&'a Cluster, &'a str);
@@ -20,6 +22,7 @@ fn a_primary_whose_disk_hangs_is_replaced() {
         return;
     };
     let (cluster, (primary, replica)) = (&database.site.cluster, database.roles());
+    let fenced = cluster.fenced();
     database.under_load(|| {
         let _frozen = Frozen(cluster, primary);
         // Only the disk of this test has that folder.
@@ -31,7 +34,7 @@ fn a_primary_whose_disk_hangs_is_replaced() {
         database.wait_until_served();
     });
     database.assert_recovers();
-    assert_eq!(cluster.fenced(), 0);
+    assert_eq!(cluster.fenced(), fenced);
 }
 
 #[test]
@@ -51,7 +54,7 @@ fn a_lost_replica_is_released_without_a_free_connection() {
         status.contains("REFUSES NEW CONNECTIONS")
     });
     database.signal_server(replica, "STOP");
-    database.begin_waiting_commit(&mut first, "insert into app.written values (0)");
+    first.begin(INSERT).unwrap();
     WAIT.until("the commit is acknowledged", || {
         others.extend(database.log_in(&address_of(primary), "admin"));
         first.finish().is_ok()
@@ -71,4 +74,19 @@ fn a_replica_that_stops_in_maintenance_is_released_and_not_promoted() {
     database.signal_server(primary, "KILL");
     cluster.run("crm_attribute --name maintenance-mode --delete");
     database.assert_recovers();
+}
+
+#[test]
+#[ignore = "slow: needs a lab"]
+fn a_server_that_was_killed_in_a_commit_starts_without_the_removed_service() {
+    let Some(database) = Database::up("MariaDB removed in a commit", 2) else {
+        return;
+    };
+    let (cluster, (primary, replica)) = (&database.site.cluster, database.roles());
+    let mut session = database.session(primary);
+    database.signal_server(replica, "STOP");
+    database.begin_waiting_commit(&mut session, INSERT);
+    database.signal_server(primary, "KILL");
+    database.service("remove db");
+    change_by_hand(cluster, primary, "select count(*) from app.written");
 }
