@@ -18,7 +18,7 @@ pub(crate) mod worker;
 
 pub(crate) use self::{
     driver::{Driver, Remarks},
-    shell::{Shell, remedy_for, told_lag, wall_ms, withdraw},
+    shell::{Shell, joined, remedy_for, told_lag, wall_ms, withdraw},
 };
 use crate::{
     call::{Call, Failure},

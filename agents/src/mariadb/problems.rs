@@ -6,7 +6,7 @@ use super::{
     rules::tables::{Engine, Table, first_tables},
     tables::Findings,
 };
-use crate::replicated::Shell as _;
+use crate::replicated::{Shell as _, joined};
 use protocol::copies::{Advice, Report, State};
 
 impl Instance {
@@ -47,12 +47,7 @@ impl Instance {
             of_settings,
             of_tables,
         ];
-        report.problem = all.into_iter().flatten().reduce(|one, other| {
-            Advice::new(
-                format!("{}. {}", one.what, other.what),
-                format!("{}; {}", one.next, other.next),
-            )
-        });
+        report.problem = joined(all);
         Ok(())
     }
 

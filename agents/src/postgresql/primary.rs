@@ -476,7 +476,9 @@ impl Instance {
         };
         let may_have_standbys = self.call.meta("clone_max") != Some("1") && has_others;
         let effect = match self.server.settings.waits_alone {
-            true if standbys.iter().all(is_overdue) => Some("COMMITS WAIT until one is back"),
+            true if standbys.iter().all(is_overdue) => {
+                Some("COMMITS WAIT until one is back, and after the first commit so do reads")
+            }
             false if standbys.is_empty() && may_have_standbys => Some(
                 "commits are acknowledged with a single copy, and no other node could take over",
             ),

@@ -193,7 +193,12 @@ fn note(cluster: &Cluster, remarks: Remarks) -> Option<Advice> {
         Advice::new(what, "delete it when you are sure that you do not need it")
     });
     let all = on_node.into_iter().chain(remarks.notes).chain(on_old_data);
-    all.reduce(|one, other| {
+    joined(all.map(Some))
+}
+
+/// Makes one advice of those that are present, because a report has room for only one.
+pub(crate) fn joined(all: impl IntoIterator<Item = Option<Advice>>) -> Option<Advice> {
+    all.into_iter().flatten().reduce(|one, other| {
         Advice::new(
             format!("{}. {}", one.what, other.what),
             format!("{}; {}", one.next, other.next),

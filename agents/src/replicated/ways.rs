@@ -4,7 +4,7 @@
 //! tunnel to a node has worked, the direct way is never used again. So nobody can make the data readable by disturbing the tunnel.
 
 use super::{
-    Driver, Shell as _,
+    Driver, Shell as _, joined,
     relay::{self, Request},
     tunnel::{Destination, Entrance, Exit},
 };
@@ -204,7 +204,8 @@ pub(super) fn complete_report<D: Driver>(
         let what = format!("What {me} and {node} send each other for {service} is NOT ENCRYPTED, because {cause}");
         Some(Advice::new(what, remedy))
     });
-    report.problem = report.problem.take().or(of_exit).or(of_nodes);
+    // A closed exit is the cause of what else the copies lack.
+    report.problem = joined([of_exit, report.problem.take()]).or(of_nodes);
     Ok(())
 }
 
