@@ -146,6 +146,9 @@ impl Driver for Instance {
         let Some(server) = self.process() else {
             return Ok(self.not_running());
         };
+        if self.is_stale_stranger(server) {
+            return Err(MISSED_LOG.to_owned().into());
+        }
         let (is_primary, tended) = match self.look(server) {
             Ok(info) if self.has_missed_log(&info) => return Err(MISSED_LOG.to_owned().into()),
             Ok(info) => {
@@ -180,15 +183,21 @@ impl Driver for Instance {
     }
 
     fn demote(&mut self) -> Result<(), Failure> {
-        match self.occupant {
-            Some(_) => Ok(()),
-            None => self.step_down(),
+        if self.occupant.is_some() {
+            return Ok(());
         }
+        if let Some(server) = self.process().filter(|it| self.is_stale_stranger(*it)) {
+            // It has nothing to hand over.
+            self.end(server)?;
+        }
+        self.step_down()
     }
 
     fn notify(&mut self) -> Result<(), String> {
+        let is_stale =
+            self.has_crashed() && self.process().is_some_and(|it| self.is_stale_stranger(it));
         match self.call.notification() {
-            _ if self.state.silence.is_some() || self.occupant.is_some() => Ok(()),
+            _ if self.state.silence.is_some() || self.occupant.is_some() || is_stale => Ok(()),
             ("pre", "promote") => self.prepare_promotion(),
             ("pre", "stop") => self.prepare_stop(),
             ("post", "promote") => self.tend(Occasion::AfterPromotion),
@@ -320,7 +329,7 @@ impl Instance {
 
     fn shut_down(&mut self) -> Result<(), Failure> {
         if let Some(server) = self.process() {
-            let answers = self.state.silence.is_none();
+            let answers = self.state.silence.is_none() && !self.is_stale_stranger(server);
             let last = answers
                 .then(|| self.client.info(in_seconds(1)).ok())
                 .flatten();

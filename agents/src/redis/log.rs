@@ -12,7 +12,10 @@ use super::{
     rules::durability::{LOG, PATTERNS, SETTINGS},
     settings::Settings,
 };
-use crate::programs::{MOMENT, in_seconds};
+use crate::{
+    programs::{MOMENT, in_seconds},
+    replicated::relay,
+};
 use process::remains::Process;
 use protocol::copies::Advice;
 use std::{collections::BTreeMap, fs, io, thread, time::Instant};
@@ -55,6 +58,11 @@ impl Instance {
         }
         if has_log && !is_in_log && (may_impose || is_vouched_for) {
             self.set_log_aside()?;
+        }
+        if is_in_log && files.has_later_snapshot() && self.has_crashed() {
+            // Somebody has run a server without the log since, and that may have taken writes.
+            let id = &self.call.id;
+            self.with_files(|it| it.set_aside(id, &it.data_files(false), "-snapshot"))?;
         }
         self.state.written_ms = match self.note().and_then(|it| it.written_ms) {
             Some(before_last_start) => before_last_start,
@@ -106,6 +114,31 @@ impl Instance {
             && self.settings.cache.is_none()
             && self.note().is_some_and(|it| it.is_in_log)
             && self.has_record()
+    }
+
+    /// Whether somebody has started this server from the snapshot, after the agent's own has crashed with newer data in its log.
+    pub(super) fn is_stale_stranger(&mut self, server: Process) -> bool {
+        if !self.has_crashed() {
+            return false;
+        }
+        let files = self.with_files(|it| Ok(it.log_files())).unwrap_or_default();
+        let has_log = host::proc::Entry::of(server.id())
+            .open_files()
+            .any(|it| files.contains(&it));
+        let is_stale = !has_log && self.note().is_some_and(|it| it.is_in_log);
+        if !is_stale {
+            self.forget_crash();
+        }
+        is_stale
+    }
+
+    pub(super) fn has_crashed(&self) -> bool {
+        relay::crash_note::<Self>(&self.call).exists()
+    }
+
+    pub(super) fn forget_crash(&self) {
+        // Usually, there is none.
+        let _ = fs::remove_file(relay::crash_note::<Self>(&self.call));
     }
 
     /// Gives a running server the settings that it should have, and notes what keeps it from logging.
@@ -268,9 +301,10 @@ impl Instance {
         }
     }
 
-    /// Removes the log of a server that has ended in order and has saved everything. Only a crash leaves the pid file.
+    /// Removes the log of a server that has ended in order and has saved everything. Only a crash leaves the pid file, but a server that
+    /// somebody else has started since may have removed it.
     pub(super) fn close_log(&self) {
-        if !self.settings.imposes_log() || !self.state.writes_log {
+        if !self.settings.imposes_log() || !self.state.writes_log || self.has_crashed() {
             return;
         }
         let is_saved = |it: &Settings| Ok(!it.pid_file.exists() && it.files().has_later_snapshot());

@@ -10,11 +10,15 @@
 use super::{
     barrier::{self, Access, Awaited},
     bind::Route,
+    instance::Instance,
 };
 use crate::{
     call::Call,
-    replicated::relay::{Duty, locked},
-    scratch::now_ms,
+    replicated::{
+        log,
+        relay::{Duty, crash_note, locked},
+    },
+    scratch::{self, now_ms},
 };
 use nix::sys::socket::{setsockopt, sockopt::IpBindAddressNoPort};
 use process::remains::Process;
@@ -26,6 +30,7 @@ use std::{
     future::pending,
     io,
     net::SocketAddr,
+    path::PathBuf,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -59,6 +64,8 @@ const LASTING_MS: u64 = 1_000;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Order {
     pub(super) server: Process,
+    /// It is given if a server that is started by hand would miss writes after a crash. Only a crash leaves that file.
+    pub(super) pid_file: Option<PathBuf>,
     /// Where the relay takes clients. The node need not have these addresses yet.
     pub(super) listens: BTreeSet<SocketAddr>,
     pub(super) route: Route,
@@ -79,7 +86,10 @@ pub(crate) struct Status {
     pub(super) overdue: Nodes,
 }
 
-pub(crate) struct Proxy(Option<Session>);
+pub(crate) struct Proxy {
+    session: Option<Session>,
+    crash_note: PathBuf,
+}
 
 /// The work for one server, until that ends or is demoted. Dropping the runtime closes every socket.
 struct Session {
@@ -105,17 +115,25 @@ impl Duty for Proxy {
     type Order = Order;
     type Status = Status;
 
-    fn new(_: &Call) -> Self {
-        Self(None)
+    fn new(call: &Call) -> Self {
+        Self {
+            session: None,
+            crash_note: crash_note::<Instance>(call),
+        }
     }
 
     fn obey(&mut self, order: Option<&Order>) -> Status {
-        self.0.take_if(|it| !order.is_some_and(|new| it.fits(new)));
+        self.session
+            .take_if(|it| !order.is_some_and(|new| it.fits(new)));
         let Some(order) = order.filter(|it| it.server.is_alive()) else {
             return Status::default();
         };
-        match self.0.take().map_or_else(|| Session::begin(order), Ok) {
-            Ok(session) => self.0.insert(session).follow(order),
+        match self
+            .session
+            .take()
+            .map_or_else(|| Session::begin(order, self.crash_note.clone()), Ok)
+        {
+            Ok(session) => self.session.insert(session).follow(order),
             Err(error) => Status {
                 deafness: Some(error.to_string()),
                 ..Status::default()
@@ -124,7 +142,7 @@ impl Duty for Proxy {
     }
 
     fn is_blocking(&self) -> bool {
-        self.0.as_ref().is_some_and(|Session { shared, .. }| {
+        self.session.as_ref().is_some_and(|Session { shared, .. }| {
             after(LASTING_MS, &shared.lagging).is_some()
                 || after(LASTING_MS, &shared.trouble).is_some()
         })
@@ -132,7 +150,7 @@ impl Duty for Proxy {
 }
 
 impl Session {
-    fn begin(order: &Order) -> io::Result<Self> {
+    fn begin(order: &Order, crash_note: PathBuf) -> io::Result<Self> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -154,6 +172,9 @@ impl Session {
             }
             barrier.abort();
             own.end_connections();
+            if !server.is_alive() && own.order.borrow().pid_file.iter().any(|it| it.exists()) {
+                log(scratch::write(&crash_note, &server));
+            }
         });
         Ok(Self {
             runtime,

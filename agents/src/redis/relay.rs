@@ -230,6 +230,10 @@ impl Instance {
         let expected = expected.map(|it| SocketAddr::from((*it, 0)));
         Some(Order {
             server,
+            pid_file: self
+                .settings
+                .imposes_log()
+                .then(|| self.settings.pid_file.clone()),
             listens: bind.outer(present.iter().copied().chain(expected)),
             route: Route {
                 mark: bind.mark(),

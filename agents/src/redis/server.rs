@@ -50,6 +50,7 @@ impl Instance {
     /// Starts the server. A copy may go on loading its data afterwards, because a failover would have to wait for its start.
     pub(super) fn launch(&mut self) -> Result<(), Failure> {
         let relay_options = self.relay_options();
+        self.forget_crash();
         let settings = &self.settings;
         let owner = settings.owner.clone()?;
         prepare(settings, &owner)

@@ -127,6 +127,12 @@ pub(super) fn ask<D: Driver, T: DeserializeOwned>(
     exchange().map_err(|error| format!("the relay of the agent does not work: {error}"))?
 }
 
+/// The file by which a duty notes that the server has crashed. While it exists, the tunnel leads to no server, because one that somebody
+/// else has started may lack data. The driver removes it.
+pub(crate) fn crash_note<D: Driver>(call: &Call) -> PathBuf {
+    scratch::file::<D::State>(call, "crash")
+}
+
 pub(super) fn exists<D: Driver>(call: &Call) -> bool {
     Folder::open::<D>(call, RELAY).is_ok()
 }

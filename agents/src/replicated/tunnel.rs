@@ -95,6 +95,7 @@ struct Shared {
     agent: &'static str,
     /// Where the executable was installed when the relay began. After an upgrade, the new one is there.
     program: PathBuf,
+    crash_note: PathBuf,
     config: Config,
     members: Members,
     /// What is open. The set has the task that accepts, and ends that task when it is dropped.
@@ -115,6 +116,7 @@ impl Tunnel {
                 call: call.clone(),
                 agent: D::State::AGENT,
                 program: env::current_exe().map_err(|error| error.to_string())?,
+                crash_note: relay::crash_note::<D>(call),
                 members: Members::of(&config),
                 config,
                 exit: Mutex::default(),
@@ -335,6 +337,7 @@ impl Shared {
                 exit.port, self.call.id
             ))),
             Destination::Trial => Ok(None),
+            _ if self.crash_note.exists() => Err(io::Error::other("the server has crashed")),
             Destination::Port(port) if exit.targets.contains(&port) => {
                 let mut address = info.local;
                 address.set_ip(address.ip().to_canonical());

@@ -29,6 +29,7 @@ impl Site {
         let primary = Server::start("repl-ping-replica-period 1000")?;
         let order = Order {
             server: Process::with_id(primary.process.id().cast_signed())?,
+            pid_file: None,
             listens: [(SERVED, primary.port).into()].into(),
             route: Route {
                 mark: Ipv4Addr::LOCALHOST,
@@ -41,7 +42,7 @@ impl Site {
             is_draining: false,
         };
         let mut site = Self {
-            proxy: Proxy(None),
+            proxy: Proxy::new(&Call::from_environment()),
             order,
             replica: primary.replica("b"),
             _stranger: primary.replica("stranger"),

@@ -254,3 +254,49 @@ fn no_old_file_wins_on_the_way_to_the_last_release_and_back() {
     on_all(UPGRADE);
     assert_eq!(redis.count(), 400);
 }
+
+#[test]
+#[ignore = "slow: needs a lab"]
+fn a_server_that_is_started_by_hand_after_a_crash_erases_no_copy() {
+    let Some(redis) = Redis::up("Redis started by hand", SNAPSHOTS, "") else {
+        return;
+    };
+    let cluster = &redis.0.cluster;
+    // The first server still runs when the maintenance ends, and the second one has ended in order.
+    for (count, afterwards) in [(100, "ping"), (200, "shutdown save")] {
+        let primary = redis.0.primary();
+        redis.wait_for_logs();
+        redis.write(1..=count, 2);
+        cluster.run("crm_attribute -n maintenance-mode -v true && crm_resource --wait");
+        redis.kill_process();
+        cluster.on(
+            primary,
+            "sleep 1; runuser -u redis -- /run/lab/redis-server /run/lab/redis.conf --daemonize yes --pidfile /run/redis/redis-server.pid",
+        );
+        // A replica tries to connect once a second.
+        cluster.on(primary, "sleep 4; redis-cli set stray 1");
+        let kept = cluster.on(other(primary), "redis-cli scard written");
+        assert_eq!(kept.trim(), count.to_string());
+        cluster.on(primary, &format!("redis-cli {afterwards}"));
+        cluster.run("crm_attribute -n maintenance-mode -D");
+        WAIT.until("that server is gone", || {
+            !cluster
+                .lab
+                .sh(primary, "redis-cli get stray")
+                .text
+                .starts_with('1')
+        });
+        WAIT.until("the copy runs again", || {
+            cluster
+                .lab
+                .sh(primary, "systole service cleanup db --yes --hold 0");
+            redis.runs_on(primary)
+        });
+        redis.wait_for_replicas(2);
+        assert_eq!(redis.count(), count);
+        cluster.on(
+            primary,
+            &format!("grep -q stray {DATA}/*set-aside*/dump.rdb"),
+        );
+    }
+}
