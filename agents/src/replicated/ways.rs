@@ -103,7 +103,7 @@ pub(super) fn through_tunnel<D: Driver>(
     direct: &Way,
     destination: Destination,
 ) -> Option<SocketAddrV4> {
-    let proof = proof(driver.call(), node, direct)?;
+    let proof = proof(driver.call(), node)?;
     if !proof.exists() && !Trials::read::<D>(driver.call()).by_node.contains_key(node) {
         try_tunnel(driver, node, direct);
     }
@@ -167,7 +167,7 @@ pub(super) fn try_all<D: Driver>(driver: &mut D) -> Result<(), String> {
             && has_server
             && is_due
             && let Some(direct) = driver.direct_way(&node)
-            && proof(driver.call(), &node, &direct).is_some_and(|it| !it.exists())
+            && proof(driver.call(), &node).is_some_and(|it| !it.exists())
         {
             try_tunnel(driver, &node, &direct);
         }
@@ -186,7 +186,7 @@ pub(super) fn complete_report<D: Driver>(
     if let (State::Disconnected, Some(problem), [primary]) =
         (report.state, &mut report.problem, &cluster.primaries()[..])
         && let Some(direct) = driver.direct_way(primary)
-        && proof(&call, primary, &direct).is_some_and(|it| it.exists())
+        && proof(&call, primary).is_some_and(|it| it.exists())
     {
         problem.next += &format!(
             "; the replication uses TCP port {} on {primary}",
@@ -243,7 +243,7 @@ fn try_tunnel<D: Driver>(driver: &mut D, node: &str, direct: &Way) {
     match verdict {
         Some(Ok(())) => {
             blocked = None;
-            let noted = proof(&call, node, direct).map(|file| {
+            let noted = proof(&call, node).map(|file| {
                 fs::create_dir_all(file.with_file_name("")).and_then(|()| fs::write(&file, ""))
             });
             if let Some(Err(error)) = noted {
@@ -363,14 +363,9 @@ pub(crate) fn exit_port(call: &Call, server_port: u16) -> u16 {
         .unwrap_or_else(|| server_port - PORT_DISTANCE)
 }
 
-/// The file that exists once the tunnel to this node and port has worked. There is no such path where copies have no relays.
-fn proof(call: &Call, node: &str, direct: &Way) -> Option<PathBuf> {
-    let name = format!(
-        "{} {} {}",
-        call.id,
-        node.replace('/', " "),
-        exit_port(call, direct.port)
-    );
+/// The file that exists once the tunnel to this node has worked, at any port. There is no such path where copies have no relays.
+fn proof(call: &Call, node: &str) -> Option<PathBuf> {
+    let name = format!("{} {}", call.id, node.replace('/', " "));
     Some(
         relay::settings()?
             .paths
