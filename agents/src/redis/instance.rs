@@ -14,6 +14,7 @@ use super::{
     replica::Occasion,
     rules::Hints,
     sentinel,
+    settings::USUAL_PORT,
     settings::{CACHE, Settings},
     state::State,
     ways::Way,
@@ -144,6 +145,9 @@ impl Driver for Instance {
             return Ok(OcfCode::NotRunning);
         }
         let Some(server) = self.process() else {
+            if !self.call.is_recurring() {
+                log(self.release().map_err(|it| it.text));
+            }
             return Ok(self.not_running());
         };
         if self.is_stale_stranger(server) {
@@ -327,6 +331,24 @@ impl Instance {
         neighbours::check(&self.call, &self.settings, is_thorough)
     }
 
+    /// Gives a crashed copy a complete snapshot, if its service is being removed. A server without the agent would not load the log.
+    fn release(&mut self) -> Result<(), Failure> {
+        let is_in_log = self.settings.imposes_log() && self.note().is_some_and(|it| it.is_in_log);
+        if !is_in_log || !self.cluster()?.is_being_removed() {
+            return Ok(());
+        }
+        *self.state = State::default();
+        self.choose_files()?;
+        let launched = self.launch();
+        programs::wait(self.call.after_percent(60), || {
+            !self
+                .client
+                .info(in_seconds(1))
+                .is_ok_and(|it| it.is_loading)
+        });
+        self.shut_down().and(launched)
+    }
+
     fn shut_down(&mut self) -> Result<(), Failure> {
         if let Some(server) = self.process() {
             let answers = self.state.silence.is_none() && !self.is_stale_stranger(server);
@@ -477,6 +499,23 @@ impl Instance {
     /// The problem of a server that does not listen on the addresses of its service.
     pub(super) fn deafness(&mut self, info: &Info) -> Option<Advice> {
         let (cluster, addresses) = (self.cluster.as_mut()?, &mut self.state.addresses);
+        let in_file = |name| self.settings.directives.value(name)?.parse().ok();
+        let ports = [in_file("port").or(Some(USUAL_PORT)), in_file("tls-port")];
+        if let Some(port) = info.port.filter(|it| !ports.contains(&Some(*it))) {
+            let (service, me, config) = (
+                cluster.service(),
+                &cluster.me,
+                self.settings.config.display(),
+            );
+            return Some(Advice::new(
+                format!(
+                    "The copy of {service} on {me} does not listen on the port that {config} names, but on {port}"
+                ),
+                format!(
+                    "undo that change, or complete it on every node, and run: systole service restart {service}"
+                ),
+            ));
+        }
         addresses.problem(cluster, info.port?, info.is_primary, "'bind * -::*'")
     }
 

@@ -51,7 +51,7 @@ pub(crate) fn resources(
     if !source.is_file() {
         check_rights(source)?;
         stop(source, tops, limit)?;
-        release(source, &traces.with_own_settings, tops, limit)?;
+        release(source, &traces.to_release, tops, limit)?;
     }
     progress.now(format!("Removing {}", tops.join(", ")));
     config::change(source, |configuration| {
@@ -136,7 +136,7 @@ pub(crate) fn stop(source: &mut Source, tops: &[String], limit: Duration) -> Res
     }
 }
 
-/// Has the agents of these stopped primitives take their own settings out of the data. They do that in a probe, on every node that is up.
+/// Has the agents of these stopped primitives leave data with which a server starts by itself. They do that in a probe, on every node that is up.
 fn release(
     source: &mut Source,
     primitives: &[String],
@@ -187,8 +187,8 @@ struct Traces {
     /// The resources and their members.
     ids: BTreeSet<String>,
     primitives: Vec<String>,
-    /// Those whose agents have put settings into the data.
-    with_own_settings: Vec<String>,
+    /// Those whose data depends on their agents.
+    to_release: Vec<String>,
     /// The names of node attributes and cluster options.
     attributes: BTreeSet<String>,
 }
@@ -203,17 +203,17 @@ impl Traces {
         let mut traces = Self {
             ids: tops.iter().cloned().collect(),
             primitives: Vec::new(),
-            with_own_settings: Vec::new(),
+            to_release: Vec::new(),
             attributes: BTreeSet::new(),
         };
         for (id, member) in members.filter_map(|e| Some((e.id()?, e))) {
             traces.attributes.extend(kept_by_agent(member));
             traces.ids.insert(id.to_owned());
             traces.primitives.push(id.to_owned());
-            let has_settings = Agent::of(member).has(Capability::ChangesServerSettings);
+            let depends_on_agent = Agent::of(member).has(Capability::ReportsCopies);
             traces
-                .with_own_settings
-                .extend(has_settings.then(|| id.to_owned()));
+                .to_release
+                .extend(depends_on_agent.then(|| id.to_owned()));
         }
         traces
     }

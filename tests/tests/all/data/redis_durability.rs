@@ -300,3 +300,31 @@ fn a_server_that_is_started_by_hand_after_a_crash_erases_no_copy() {
         );
     }
 }
+
+#[test]
+#[ignore = "slow: needs a lab"]
+fn a_removal_after_a_crash_leaves_a_complete_snapshot() {
+    let Some(redis) = Redis::up("Redis removed after a crash", SNAPSHOTS, "") else {
+        return;
+    };
+    let (cluster, primary) = (&redis.0.cluster, redis.0.primary());
+    redis.wait_for_logs();
+    redis.write(1..=100, 2);
+    cluster.on(primary, "redis-cli config set port 6390");
+    redis.shows("does not listen on the port that");
+    cluster.run("crm_attribute -n maintenance-mode -v true && crm_resource --wait");
+    redis.kill_process();
+    cluster.run(
+        "crm_resource -r db -m -p target-role -v Stopped && crm_attribute -n maintenance-mode -D",
+    );
+    redis.order("remove db");
+    cluster.on(primary, "runuser -u redis -- /run/lab/redis-server /run/lab/redis.conf --daemonize yes --pidfile ''");
+    WAIT.until("the server has the writes", || {
+        cluster
+            .lab
+            .sh(primary, "redis-cli scard written")
+            .text
+            .trim()
+            == "100"
+    });
+}
