@@ -11,6 +11,7 @@ mod call;
 pub mod check;
 mod clients;
 mod cluster;
+mod control_group;
 pub mod hang;
 mod interfaces;
 mod listening;
@@ -39,6 +40,12 @@ pub const REMOVAL: &str = "systole-removal";
 
 /// The program.
 pub fn main(args: Vec<OsString>) -> ExitCode {
+    if let [verb, group, program, arguments @ ..] = args.as_slice()
+        && verb == "enter"
+    {
+        let failure = control_group::enter(group.as_ref(), program.as_ref(), arguments);
+        return call::conclude(Err(failure)).into();
+    }
     let words: Vec<&str> = args.iter().filter_map(|word| word.to_str()).collect();
     let call = Call::from_environment();
     let result = match words.as_slice() {

@@ -4,6 +4,7 @@ mod copies;
 mod declared;
 mod servers;
 mod shortage;
+mod tracking;
 mod units;
 mod verify;
 
@@ -29,6 +30,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
+use transport::config::Paths;
 
 /// The core's name for the operation by which a running resource takes over new parameters.
 const RELOAD: &str = "reload-agent";
@@ -46,6 +48,7 @@ pub(crate) struct Agents {
     observers: copies::Observers,
     units: units::UnitWatcher,
     servers: servers::ServerWatcher,
+    tracker: tracking::Tracker,
     held: HeldAddresses,
     life: Arc<str>,
     simulated: Option<Arc<dyn SimulatedAgents>>,
@@ -76,9 +79,12 @@ impl Agents {
         devices: FenceDevices,
         events: Events,
         life: &Life,
+        paths: &Paths,
         simulated: Option<Arc<dyn SimulatedAgents>>,
     ) -> Self {
+        let records_dir = paths.run_dir.join("found-servers");
         Self {
+            tracker: tracking::Tracker::new(paths.agents_state_dir(), records_dir, &life.id),
             runner,
             devices,
             units: units::UnitWatcher::start(events.clone()),
@@ -96,6 +102,16 @@ impl Agents {
     /// The addresses that have been started here, as far as their connections are to be listed.
     pub(crate) fn held_addresses(&self) -> HeldAddresses {
         self.held.clone()
+    }
+
+    /// Searches for the servers of the resources that ran before this daemon did. An earlier release has started them in no control group.
+    pub(crate) fn find_servers(&self, started: &[AgentAction]) {
+        for action in started.iter().filter(|_| self.simulated.is_none()) {
+            let probe = to_runner(action.with_operation("monitor", 0), String::new());
+            if let Some(tracked) = self.tracker.resource(&self.runner, &probe) {
+                tracked.search_in_background(&probe);
+            }
+        }
     }
 
     /// Runs an action whose beginning is journalled as `record`. Its process group is recorded in the journal as soon as it exists.
@@ -145,7 +161,11 @@ impl Agents {
                     .await;
             }
         };
-        let ordered = to_runner(action.clone(), mark(&self.life, exec));
+        let mut ordered = to_runner(action.clone(), mark(&self.life, exec));
+        let tracked = self.tracker.resource(&self.runner, &ordered);
+        if let Some(tracked) = &tracked {
+            tracked.before(&mut ordered).await;
+        }
         self.units.follow(&self.runner, &ordered);
         let execution = Execution {
             exec,
@@ -159,6 +179,13 @@ impl Agents {
             self.attempt(&execution, action)
         });
         let (mut outcome, ()) = futures::join!(runs, declares);
+        if let Some(tracked) = &tracked {
+            let processes = tracked.after(&ordered, &mut outcome).await;
+            if !processes.is_empty() {
+                // A closed queue means that the daemon is stopping.
+                let _ = self.events.send(Event::ProcessesEnded { exec, processes });
+            }
+        }
         hide_secrets(&ordered, &mut outcome);
         self.observers.after(&self.runner, &action, outcome.rc);
         self.servers.after(&self.runner, &action, &self.events);
@@ -310,6 +337,7 @@ fn to_runner(action: AgentAction, mark: String) -> Action {
         timeout_ms: action.timeout_ms,
         parameters: action.parameters,
         mark,
+        control_group: None,
     }
 }
 

@@ -45,6 +45,7 @@ use ocf_runner::Runner;
 use openraft::SnapshotPolicy;
 use proto::{PROTOCOL_VERSION, peer::Hello, tasks::dispatcher_server::DispatcherServer};
 use protocol::{
+    action::AgentAction,
     ids::{Life, NodeName},
     level::Level,
     member::Member,
@@ -257,7 +258,7 @@ async fn recovered_node(
     config: &Config,
     life: &Life,
     incarnation: u64,
-) -> Result<(Node, Journal), StartError> {
+) -> Result<(Node, Journal, Vec<AgentAction>), StartError> {
     let path = config.paths.run_dir.join("crmd.journal");
     let (journal, recovered) = Journal::open(&path, life)?;
     match &machine.agents {
@@ -299,8 +300,9 @@ async fn recovered_node(
     if node.is_remote() {
         crate::remote::restore(&mut node, config);
     }
+    let started = recovered.started();
     node.recover(recovered.records);
-    Ok((node, journal))
+    Ok((node, journal, started))
 }
 
 fn own_member(config: &Config) -> Member {
@@ -349,7 +351,7 @@ impl Start<'_> {
     // Long: it connects all parts of the daemon, and the order in which they start matters.
     async fn run(
         self,
-        (mut node, journal): (Node, Journal),
+        (mut node, journal, started): (Node, Journal, Vec<AgentAction>),
         queue: EventQueue,
         lock: Lock,
     ) -> Result<Daemon, StartError> {
@@ -389,6 +391,7 @@ impl Start<'_> {
                 self.fence_devices(),
                 self.events.clone(),
                 self.life,
+                &self.config.paths,
                 self.machine.agents.clone(),
             ),
             alerts: alerts.clone(),
@@ -413,6 +416,7 @@ impl Start<'_> {
             remembered: crate::schedule::Remembered::default(),
             events: self.events.clone(),
         };
+        effects.agents.find_servers(&started);
         let lists = ListSender {
             own: self.config.node.name.as_str().into(),
             held: effects.agents.held_addresses(),

@@ -264,6 +264,11 @@ impl Driver {
                     flight.complaint(exec, &lines);
                 }
             }
+            Event::ProcessesEnded { exec, processes } => {
+                if let Some(flight) = &mut self.effects.flight {
+                    flight.processes_ended(exec, processes);
+                }
+            }
             Event::ClientGone { client } => {
                 if self.clients.remove(&client).is_some() {
                     self.handle(Input::ClientGone { client });

@@ -46,6 +46,13 @@ pub(crate) enum Event {
         /// The last lines.
         lines: Vec<String>,
     },
+    /// The processes that an agent's stop had left, and that have been ended; its outcome follows.
+    ProcessesEnded {
+        /// The execution.
+        exec: ExecId,
+        /// Their names and ids.
+        processes: Vec<String>,
+    },
     /// The caller stopped waiting.
     ClientGone {
         /// Who.

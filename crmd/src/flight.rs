@@ -134,6 +134,10 @@ impl Flight {
         self.observer.complaint(exec, lines);
     }
 
+    pub(crate) fn processes_ended(&mut self, exec: ExecId, processes: Vec<String>) {
+        self.observer.processes_ended(exec, processes);
+    }
+
     pub(crate) fn decided(&mut self, input: Element) {
         self.input = Some(input);
     }

@@ -11,9 +11,10 @@ use crate::remains::{self, Remains};
 use crmd_core::{command::ExecId, journal::JournalRecord};
 use file::JournalFile;
 use process::Group;
-use protocol::ids::Life;
+use protocol::{action::AgentAction, ids::Life};
 use serde::{Deserialize, Serialize};
 use std::{
+    collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -71,6 +72,19 @@ pub(crate) struct Recovered {
     pub(crate) records: Vec<JournalRecord>,
     /// Executions to wait for or to kill first.
     pub(crate) unfinished: Vec<Unfinished>,
+}
+
+impl Recovered {
+    /// Returns the agent and the parameters of each resource that may be running here.
+    pub(crate) fn started(&self) -> Vec<AgentAction> {
+        let changes = self.records.iter().filter_map(|record| match record {
+            JournalRecord::Started { resource, with } => Some((resource, with)),
+            _ => None,
+        });
+        let mut latest = BTreeMap::new();
+        latest.extend(changes);
+        latest.into_values().flatten().cloned().collect()
+    }
 }
 
 /// The open journal; clones share it.
@@ -305,8 +319,6 @@ fn to_text(line: &Line) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use protocol::action::AgentAction;
-    use std::collections::BTreeMap;
 
     fn life(number: u64) -> Life {
         Life {

@@ -24,6 +24,9 @@ pub(crate) static SHORTAGE: ThreadPool = ThreadPool::new("shortage", 1);
 /// Searches for the processes that an operation has left behind.
 pub(crate) static PROCESSES: ThreadPool = ThreadPool::new("processes", 4);
 
+/// Searches for servers that are in no control group of their resource. That reads pid files, whose disk may hang.
+pub(crate) static SERVERS: ThreadPool = ThreadPool::new("servers", 4);
+
 /// Starts every thread that the daemon cannot do without.
 pub(crate) fn reserve() -> io::Result<()> {
     CORE.reserve(1)?;
@@ -32,5 +35,6 @@ pub(crate) fn reserve() -> io::Result<()> {
     ALERTS.reserve(1)?;
     SHORTAGE.reserve(1)?;
     PROCESSES.reserve(1)?;
+    SERVERS.reserve(1)?;
     transport::local::reserve_threads()
 }

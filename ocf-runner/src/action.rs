@@ -1,7 +1,7 @@
 //! An operation to run ([`Action`]) and its result ([`Outcome`]).
 
 use crate::codes::OcfCode;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::PathBuf};
 
 /// One operation of one agent, self-contained.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,6 +24,8 @@ pub struct Action {
     pub parameters: BTreeMap<String, String>,
     /// Identifies this execution in the environment of all its processes ([`process::Program::mark`]).
     pub mark: String,
+    /// The folder of the control group in which an OCF agent or an init script runs. The group is created if it does not exist.
+    pub control_group: Option<PathBuf>,
 }
 
 /// How an operation ended.

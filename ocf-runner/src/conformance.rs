@@ -7,6 +7,7 @@
 mod description;
 mod environment;
 mod freezer;
+mod harm;
 mod interruptions;
 mod lifecycle;
 mod mistakes;
@@ -19,7 +20,11 @@ mod state_files;
 mod stranger;
 mod times;
 
-use crate::{Action, OcfCode, Outcome, Runner, Status, effective_code, metadata::Metadata};
+use crate::{
+    Action, OcfCode, Outcome, Runner, Status, effective_code,
+    leftovers::{self, Leftover},
+    metadata::Metadata,
+};
 use mistakes::Mistake;
 use nix::sys::signal::Signal;
 use snapshot::{CommandLine, Snapshot};
@@ -211,6 +216,16 @@ impl Trial<'_> {
             operation: name.to_owned(),
             ..self.subject.calls.get("start").cloned().unwrap_or_default()
         })
+    }
+
+    /// Returns what a cluster does after a stop that has left the machine as in `after`.
+    fn harm_of_stop(&self, after: &Snapshot, before: &Snapshot) -> &'static str {
+        let processes = after.new_processes(before).into_iter();
+        let processes = Vec::from_iter(processes.filter_map(|(pid, _)| Leftover::read(pid)));
+        match leftovers::is_tracked(&self.action("stop")) && !after.has_new_things(before) {
+            true => harm::of_leftovers(&leftovers::treatments(&processes)),
+            false => harm::RUNS_TWICE,
+        }
     }
 
     fn has(&self, name: &str) -> bool {

@@ -16,10 +16,22 @@ enum ProgramFact {
     HasConfiguration(&'static str),
     /// The systemd unit that must still be running when this agent stops its resource, such as `docker.service` for a container.
     Needs(&'static str),
+    /// The processes that this agent leaves are not its resource, or are meant to outlive its stop.
+    IsUntracked,
+    /// Whoever needs a process of this name first starts it, and others then use it too.
+    IsSharedHelper,
+    /// A process of this name runs the virtual machines or containers of many resources.
+    ManagesGuests,
+    /// A process of this name is a virtual machine, or the parent of a container.
+    IsGuest,
+    /// The pattern of the path of the pid file of this agent's server.
+    HasPidFile(&'static str),
+    /// The pattern of the path of the configuration that names this pid file.
+    ConfiguresPidFile(&'static str),
 }
 
 /// Each row has names of agents, units or processes, separated by spaces, and the facts about them. If a name is in several rows, the facts
-/// of all those rows apply.
+/// of all those rows apply. A final `*` stands for any ending.
 #[rustfmt::skip]
 const TABLE: &[(&str, &[ProgramFact])] = &[
     // Web servers and proxies.
@@ -57,6 +69,30 @@ const TABLE: &[(&str, &[ProgramFact])] = &[
     ("docker docker-compose", &[Needs("docker.service"), StandsIn]),
     ("docker-proxy podman podman-compose conmon rootlessport pasta slirp4netns nerdctl ctr kubectl", &[StandsIn]),
     ("lxc-start machinectl virsh ssh systemd-run", &[StandsIn]),
+    ("VirtualDomain Xen vmware ManageVE lxc docker docker-compose podman podman-compose rkt", &[IsUntracked]),
+    ("libvirtd virtqemud dockerd containerd", &[ManagesGuests, IsSharedHelper]),
+    ("qemu-system-* qemu-kvm kvm firecracker conmon containerd-shim lxc-start systemd-nspawn", &[IsGuest]),
+    // What outlives a stop.
+    ("SAP* MailTo controld", &[IsUntracked]),
+    ("epmd sapstartsrv saphostexec xinetd tmux gpg-agent ssh-agent dbus-daemon", &[IsSharedHelper]),
+    ("rpcbind rpc.statd rpc.idmapd rpc.gssd sm-notify", &[IsSharedHelper]),
+    ("iscsid iscsiuio tgtd multipathd mdmon dmeventd lvmpolld", &[IsSharedHelper]),
+    ("virtlogd virtlockd aardvark-dns catatonit", &[IsSharedHelper]),
+    // Pid files, for those of the distributions' agents that have not been given one of the usual parameters for it.
+    ("anything", &[HasPidFile("/var/run/anything_%r.pid")]),
+    ("ClusterMon", &[HasPidFile("%s/ClusterMon_%r.pid")]),
+    ("dovecot", &[HasPidFile("/var/run/dovecot/master.pid")]),
+    ("mariadb mysql galera", &[HasPidFile("/var/run/mysqld/mysqld.pid")]),
+    ("named", &[HasPidFile("{named_pidfile:/var/run/named/named.pid}")]),
+    ("nginx", &[ConfiguresPidFile("{configfile:/etc/nginx/nginx.conf}")]),
+    ("pgsql", &[HasPidFile("{pgdata:/var/lib/pgsql/data}/postmaster.pid")]),
+    ("proftpd", &[HasPidFile("/var/run/proftpd.pid")]),
+    ("redis", &[HasPidFile("{rundir:/var/run/redis}/{pidfile_name:redis-server.pid}")]),
+    ("rsyncd", &[ConfiguresPidFile("{conffile:/etc/rsyncd.conf}")]),
+    ("slapd", &[ConfiguresPidFile("{config:/etc/ldap/slapd.d}/cn=config.ldif"), ConfiguresPidFile("{config}")]),
+    ("Squid", &[HasPidFile("{squid_pidfile}")]),
+    ("tomcat", &[HasPidFile("{catalina_pid}"), HasPidFile("%s/{tomcat_name:tomcat}_tomcatstate/catalina.pid")]),
+    ("vsftpd", &[HasPidFile("/var/run/vsftpd.pid")]),
 ];
 
 /// The name of an agent, a systemd unit or a process, with methods that look it up in the table of known programs.
@@ -113,9 +149,43 @@ impl<'n> KnownProgram<'n> {
         })
     }
 
+    pub(crate) fn is_untracked_agent(self) -> bool {
+        self.facts().any(|it| it == IsUntracked)
+    }
+
+    pub(crate) fn is_shared_helper(self) -> bool {
+        self.facts().any(|it| it == IsSharedHelper)
+    }
+
+    pub(crate) fn manages_guests(self) -> bool {
+        self.facts().any(|it| it == ManagesGuests)
+    }
+
+    pub(crate) fn is_guest(self) -> bool {
+        self.facts().any(|it| it == IsGuest)
+    }
+
+    pub(crate) fn pid_files(self) -> impl Iterator<Item = &'static str> {
+        self.facts().filter_map(|it| match it {
+            HasPidFile(pattern) => Some(pattern),
+            _ => None,
+        })
+    }
+
+    pub(crate) fn pid_file_configurations(self) -> impl Iterator<Item = &'static str> {
+        self.facts().filter_map(|it| match it {
+            ConfiguresPidFile(pattern) => Some(pattern),
+            _ => None,
+        })
+    }
+
     fn facts(self) -> impl Iterator<Item = ProgramFact> {
+        let fits = move |name: &str| match name.strip_suffix('*') {
+            Some(start) => self.0.starts_with(start),
+            None => name == self.0,
+        };
         let rows = TABLE.iter();
-        let own = rows.filter(move |(names, _)| names.split(' ').any(|it| it == self.0));
+        let own = rows.filter(move |(names, _)| names.split(' ').any(fits));
         own.flat_map(|(_, facts)| facts.iter().copied())
     }
 }

@@ -12,7 +12,7 @@ use process::{Canceller, End, Finished, Group, Program, SpawnError};
 use std::{
     collections::BTreeMap,
     fs,
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
@@ -33,7 +33,7 @@ pub struct Config {
     pub systemctl: PathBuf,
     /// systemd's runtime directory, with its private socket and the unit settings that last until the next boot.
     pub systemd_dir: PathBuf,
-    /// The executable `systole`, which runs the operations on units.
+    /// The executable `systole`, which runs the operations on units, and enters control groups.
     pub executable: PathBuf,
     /// Where agents find `crm_attribute` and the other tools (`HA_SBIN_DIR`, and first in `PATH`). By default, the
     /// directory in our own `PATH` that has it.
@@ -279,10 +279,10 @@ impl Runner {
             Box::new(Outcome::not_run(Status::NotSupported, code, reason))
         };
         let program = match &agent {
-            Agent::Ocf(path) => Program::new(path).arg(&action.operation),
+            Agent::Ocf(path) => self.script(action, path).arg(&action.operation),
             Agent::Lsb(path) => {
                 let argument = lsb::argument(&action.operation).ok_or_else(unsupported)?;
-                Program::new(path).arg(argument)
+                self.script(action, path).arg(argument)
             }
             Agent::Systemd(unit) => {
                 systemd::program(&self.config, action, unit).ok_or_else(unsupported)?
@@ -293,6 +293,16 @@ impl Runner {
             program = program.deadline(systemd::DEFAULT_LIMIT);
         }
         Ok((agent, program))
+    }
+
+    /// Returns the program that runs an agent in the action's control group.
+    fn script(&self, action: &Action, path: &Path) -> Program {
+        match &action.control_group {
+            Some(group) => Program::new(&self.config.executable)
+                .args(["agent", "enter"])
+                .args([group.as_path(), path]),
+            None => Program::new(path),
+        }
     }
 
     /// The complete environment of an action's agent, except for the mark.

@@ -51,6 +51,10 @@ pub(super) struct Observer {
     decision: Option<(RunId, Vec<String>, usize)>,
     /// The same changes as data.
     plan: Vec<PlannedChange>,
+    /// The processes that were ended after a stop whose outcome is still to come.
+    ended_after: BTreeMap<ExecId, Vec<String>>,
+    /// The processes that were ended after the latest operation.
+    ended: Vec<String>,
     /// Fencing in progress: action and origin by intent.
     intents: BTreeMap<String, (String, String)>,
     /// The orders to this node's fencing daemon.
@@ -77,6 +81,7 @@ impl Observer {
     pub(super) fn see_input(&mut self, now_ms: i64, input: &Input) -> Option<What> {
         match input {
             Input::AgentDone { exec, outcome, .. } => {
+                self.ended = self.ended_after.remove(exec).unwrap_or_default();
                 let operation = self.outcomes.ends(now_ms, *exec, outcome);
                 operation.map(What::Operation)
             }
@@ -134,6 +139,7 @@ impl Observer {
         let mut details = Details::default();
         match what {
             What::Decided { .. } => details.plan.clone_from(&self.plan),
+            What::Operation(_) => details.ended_processes.clone_from(&self.ended),
             What::Request(record) => details.deed = Deed::of(record),
             What::Fenced(fenced) => details.confirmation = fenced.confirmation(cib),
             _ => {}
@@ -161,6 +167,11 @@ impl Observer {
     /// Sees the error output of an agent, before its outcome.
     pub(super) fn complaint(&mut self, exec: ExecId, lines: &[String]) {
         self.outcomes.complains(exec, lines);
+    }
+
+    /// Sees the processes that were ended after a stop, before its outcome.
+    pub(super) fn processes_ended(&mut self, exec: ExecId, processes: Vec<String>) {
+        self.ended_after.insert(exec, processes);
     }
 
     /// Sees an entry of the log. One that is not `fresh` may be of any age, so it counts only if it has a time of its own.

@@ -38,6 +38,9 @@ pub struct Details {
     /// What a fencing has shown, by the devices of that time. `None` also if only the grade was recorded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub confirmation: Option<Confirmation>,
+    /// The processes that an agent's stop has left, and that the node has then ended, each as `NAME (ID)`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ended_processes: Vec<String>,
 }
 
 impl Details {

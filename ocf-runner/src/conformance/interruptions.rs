@@ -21,7 +21,6 @@ const SHORTEST_MS: u64 = 10;
 const FORGOTTEN: &str = "without its state and pid files, a stop still stops it, or fails";
 const FROZEN: &str = "a stop ends a frozen service";
 const NOTICED: &str = "a monitor notices that the server is frozen";
-const RUNS_TWICE: &str = "the cluster starts it on another node while it still runs here: data is written from two nodes";
 
 impl Trial<'_> {
     pub(super) async fn interruptions(&mut self) {
@@ -58,19 +57,20 @@ impl Trial<'_> {
         if is_stopped {
             let check = format!("after an interrupted {name} and a stop, it is stopped");
             // The node itself ends what an interrupted start has left (safety rule 38).
-            let left = match name {
+            let after = match name {
                 "stop" => {
                     sleep(DYING).await;
-                    self.snapshot().more_than(&before)
+                    self.snapshot()
                 }
-                _ => Vec::new(),
+                _ => before.clone(),
             };
+            let (left, harm) = (after.more_than(&before), self.harm_of_stop(&after, &before));
             if left.is_empty() {
-                self.expect_stopped(Mistake::LeftAfterInterruption, &check, RUNS_TWICE)
+                self.expect_stopped(Mistake::LeftAfterInterruption, &check, harm)
                     .await;
             } else {
                 let seen = format!("the stop succeeds but leaves {}", left.join(", "));
-                self.failed(Mistake::LeftAfterInterruption, &check, RUNS_TWICE, seen);
+                self.failed(Mistake::LeftAfterInterruption, &check, harm, seen);
             }
         }
         self.clear(&before).await;
@@ -140,13 +140,13 @@ impl Trial<'_> {
             sleep(NOTICING).await;
             let stop = self.run(&self.action("stop")).await;
             sleep(DYING).await;
-            let left = self.snapshot().more_than(&before);
+            let after = self.snapshot();
             self.judge_stop(
                 Mistake::LeftAfterCrash,
                 check,
                 "after the crash",
                 &stop,
-                &left,
+                (&after, &before),
             );
         }
         self.clear(&before).await;
@@ -163,14 +163,14 @@ impl Trial<'_> {
             } else {
                 let stop = self.run(&self.action("stop")).await;
                 sleep(DYING).await;
-                let left = self.snapshot().more_than(&before);
+                let after = self.snapshot();
                 let situation = format!("without {}", names.join(", "));
                 self.judge_stop(
                     Mistake::LeftWithoutPidFile,
                     FORGOTTEN,
                     &situation,
                     &stop,
-                    &left,
+                    (&after, &before),
                 );
             }
         }
@@ -237,13 +237,12 @@ impl Trial<'_> {
         }
         sleep(DYING).await;
         let after = self.snapshot().without(freezer.helper_pid());
-        let left = after.more_than(before);
         self.judge_stop(
             Mistake::LeftFrozen,
             FROZEN,
             "while it is frozen",
             &stop,
-            &left,
+            (&after, before),
         );
     }
 
@@ -293,13 +292,14 @@ impl Trial<'_> {
         check: &str,
         situation: &str,
         stop: &Outcome,
-        left: &[String],
+        (after, before): (&Snapshot, &Snapshot),
     ) {
+        let left = after.more_than(before);
         if !is_success(stop) || left.is_empty() {
             return self.passed(check);
         }
         let left = left.join(", ");
         let seen = format!("{situation}, the stop succeeds but leaves {left}");
-        self.failed(mistake, check, RUNS_TWICE, seen);
+        self.failed(mistake, check, self.harm_of_stop(after, before), seen);
     }
 }

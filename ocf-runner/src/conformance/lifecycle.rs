@@ -37,8 +37,9 @@ impl Trial<'_> {
         let own = self.snapshot().new_processes(&before);
         let mut others = self.state_files.servers();
         others.retain(|server| !own.contains(server));
-        let stops = self.stopping().await;
-        let mut left = self.snapshot().more_than(&before);
+        let stops = self.stopping(&before).await;
+        let after = self.snapshot();
+        let mut left = after.more_than(&before);
         let others = others.into_iter().filter(snapshot::runs);
         left.extend(others.map(|(pid, _)| {
             format!("process {pid} of its pid file (another daemon has started it, so the test leaves it running)")
@@ -47,8 +48,7 @@ impl Trial<'_> {
             self.failed(
                 Mistake::RunningAfterStop,
                 "a stop leaves no process, address, mount or route behind",
-                "the resource is started on another node while parts of it are still active here: an address that answers \
-                 twice, a file system that is written from two nodes",
+                self.harm_of_stop(&after, &before),
                 left.join(", "),
             );
         }
@@ -145,7 +145,7 @@ impl Trial<'_> {
         );
     }
 
-    async fn stopping(&mut self) -> bool {
+    async fn stopping(&mut self, before: &Snapshot) -> bool {
         let stops = self
             .expect(
                 Mistake::StopFails,
@@ -158,7 +158,7 @@ impl Trial<'_> {
         self.expect_stopped(
             Mistake::RunningAfterStop,
             "it is stopped as soon as 'stop' has returned",
-            "the cluster starts it on another node while it still runs here: data is written from two nodes",
+            self.harm_of_stop(&self.snapshot(), before),
         )
         .await;
         self.expect(

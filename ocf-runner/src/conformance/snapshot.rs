@@ -58,6 +58,11 @@ impl Snapshot {
         new
     }
 
+    /// Whether there is a mount, an address or a route that was not there before.
+    pub(super) fn has_new_things(&self, before: &Self) -> bool {
+        !self.things.is_subset(&before.things)
+    }
+
     /// Describes everything that was not there before.
     pub(super) fn more_than(&self, before: &Self) -> Vec<String> {
         let processes = self.new_processes(before);

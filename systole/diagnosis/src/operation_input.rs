@@ -383,6 +383,7 @@ impl OperationInputs {
                 timeout_ms: agent.timeout_ms,
                 parameters: agent.parameters,
                 mark: String::new(),
+                control_group: None,
             },
         })
     }

@@ -1,4 +1,4 @@
-//! Tests that a resource counts as stopped or demoted only when no process of an earlier operation can undo that (safety.md, 38).
+//! Tests that a resource counts as stopped or demoted only when its processes are gone, and none of an earlier operation can undo that (safety.md, 38).
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
@@ -17,6 +17,8 @@ if [ "$node" = alpha ] && [ -e "$fault" ]; then mv "$fault" "$fault.began"; . "$
 case $1 in
 start) mkdir -p /run/disk; : >"$state" ;;
 stop) [ ! -e "$state" ] || rm "$state" ;;
+migrate_to) rm "$state" ;;
+migrate_from) mkdir -p /run/disk; : >"$state" ;;
 promote) : >"$state.promoted" ;;
 demote) [ ! -e "$state.promoted" ] || rm "$state.promoted" ;;
 monitor) [ ! -e "$state.promoted" ] || exit 8; [ -e "$state" ] || exit 7; exit 0 ;;
@@ -24,6 +26,9 @@ monitor) [ ! -e "$state.promoted" ] || exit 8; [ -e "$state" ] || exit 7; exit 0
 esac
 echo "$node $1" >>"/run/lab/$name.calls"
 "#;
+
+/// Succeeds while the process that stands for a server exists.
+const RUNS: &str = "pgrep -fx 'sleep 4711'";
 
 const FREEZE: &str = "fsfreeze --freeze /run/disk";
 const THAW: &str = "fsfreeze --unfreeze /run/disk";
@@ -64,6 +69,27 @@ impl Lab {
 
     fn holds(&self, command: &str) -> bool {
         self.0.lab.sh("alpha", command).code == Some(0)
+    }
+
+    /// Starts a resource on alpha, whose start also runs `script`.
+    fn start(&self, name: &str, script: &str, resource: &str) {
+        self.write(&format!("{name}-start"), script);
+        self.configure(name, resource);
+        self.wait_for(name, "alpha start");
+        self.0.rest();
+        eventually("the server runs", || self.holds(RUNS));
+    }
+
+    fn move_away(&self, name: &str) {
+        self.0.run(&format!(
+            "crm_resource --ban --resource {name} --node alpha"
+        ));
+        self.wait_for(name, "beta start");
+    }
+
+    fn end_server(&self) {
+        self.0.run(&format!("kill $({RUNS})"));
+        eventually("the server has ended", || !self.holds(RUNS));
     }
 
     fn kill_crmd(&self) {
@@ -175,13 +201,8 @@ fn a_stop_ends_what_a_failed_start_has_left() {
     lab.write("sound-start", "setsid sleep 4711 &");
     lab.configure("sound", &resource("sound", "reload", ""));
     lab.wait_for("sound", "alpha start");
-    lab.0
-        .on("alpha", "crm_resource --ban --resource sound --node alpha");
-    lab.wait_for("sound", "beta start");
-    assert!(
-        lab.holds("pgrep -fx 'sleep 4711'"),
-        "a successful start may leave a helper"
-    );
+    lab.move_away("sound");
+    assert!(!lab.holds(RUNS), "a successful start has left a process");
     assert_eq!(lab.0.fenced(), 0);
 }
 
@@ -219,5 +240,158 @@ fn a_process_that_cannot_be_killed_is_waited_for() {
     lab.a_late_promotion_is_undone();
     lab.a_hanging_probe_holds_nothing_up();
     lab.a_survivor_is_not_forgotten();
+    assert_eq!(lab.0.fenced(), 0);
+}
+
+/// Returns a lab in which alpha's daemon creates control groups.
+fn lab_with_groups(test: &str) -> Option<Lab> {
+    let lab = Lab::new(test)?;
+    let is_writable =
+        "test -w /sys/fs/cgroup/unified/cgroup.procs -o -w /sys/fs/cgroup/cgroup.procs";
+    if !lab.holds(is_writable) {
+        println!("skipped: {test}: needs to create control groups");
+        return None;
+    }
+    Some(lab)
+}
+
+#[test]
+#[ignore = "slow: a lab, and a wait for SIGKILL"]
+fn a_stop_ends_a_hidden_server_and_spares_a_shared_helper() {
+    let Some(lab) = lab_with_groups("a server that a stop leaves") else {
+        return;
+    };
+    // Neither its environment, nor its session, nor its parent shows whose the server is.
+    let script = r#"cp "$(command -v sleep)" /run/epmd; /run/epmd 4712 & (trap '' TERM; env -i setsid sleep 4711 &)"#;
+    lab.start("web", script, &resource("web", "stop", ""));
+    lab.kill_crmd();
+    lab.move_away("web");
+    assert!(!lab.holds(RUNS));
+    assert!(lab.holds("pgrep -x epmd"));
+    assert!(!lab.holds("grep web /proc/$(pgrep -x epmd)/cgroup"));
+    eventually("the history names the process", || {
+        lab.holds("systole history | grep 'web stopped on alpha.*had left sleep ([0-9]*) running'")
+    });
+    assert_eq!(
+        lab.read("web.calls"),
+        "alpha start\nalpha stop\nbeta start\n"
+    );
+    assert_eq!(lab.0.fenced(), 0);
+}
+
+#[test]
+#[ignore = "slow: a lab"]
+fn a_probe_that_finds_nothing_beside_a_server_fails() {
+    let Some(lab) = lab_with_groups("a probe that overlooks a server") else {
+        return;
+    };
+    lab.start(
+        "web",
+        "env -i setsid sleep 4711 &",
+        &resource("web", "stop", ""),
+    );
+    lab.0
+        .run("rm /run/disk/web; crm_resource --refresh --resource web");
+    lab.wait_for("web", "alpha stop");
+    lab.0.rest();
+    assert!(!lab.holds(RUNS));
+    eventually("the history names the process", || {
+        lab.holds("systole history | grep 'probe FAILED on alpha.*still has processes: sleep'")
+    });
+}
+
+#[test]
+#[ignore = "slow: a lab, and a wait for a timeout"]
+fn a_fuse_daemon_fails_the_stop_and_lives() {
+    let test = "a FUSE daemon that a stop leaves";
+    let Some(lab) = Lab::new(test) else {
+        return;
+    };
+    if !lab.holds("test -w /dev/fuse") {
+        return println!("skipped: {test}: needs /dev/fuse");
+    }
+    let blocks = resource("files", "stop", r#"on-fail="block""#);
+    lab.start("files", "setsid sleep 4711 9<>/dev/fuse &", &blocks);
+    lab.0
+        .run("crm_resource --ban --resource files --node alpha");
+    eventually("the stop fails", || {
+        lab.holds("crm_mon -1 | grep 'files stop on alpha.*never killed'")
+    });
+    assert!(lab.holds(RUNS));
+    assert!(!lab.read("files.calls").contains("beta start"));
+}
+
+#[test]
+#[ignore = "slow: a lab"]
+fn what_has_migrated_or_was_removed_unmanaged_lives() {
+    let Some(lab) = Lab::new("processes that the cluster has let go") else {
+        return;
+    };
+    let with_meta = |name: &str, meta: &str| {
+        let set = format!(
+            r#"<meta_attributes id="{name}-meta"><nvpair id="{name}-{meta}" name="{meta}" value="true"/></meta_attributes><operations>"#
+        );
+        resource(name, "stop", "").replace("<operations>", &set)
+    };
+    lab.start(
+        "vm",
+        "setsid sleep 4711 &",
+        &with_meta("vm", "allow-migrate"),
+    );
+    lab.0.run("crm_resource --ban --resource vm --node alpha");
+    lab.wait_for("vm", "alpha stop");
+    lab.0.rest();
+    assert!(lab.read("vm.calls").contains("beta migrate_from"));
+    assert!(lab.holds(RUNS));
+    lab.end_server();
+
+    lab.start("web", "setsid sleep 4711 &", &resource("web", "stop", ""));
+    lab.0.run("crm_attribute -n maintenance-mode -v true");
+    lab.0.configure(FENCE, "");
+    lab.0.run("crm_resource --refresh");
+    lab.0.rest();
+    lab.0.run("crm_attribute -n maintenance-mode -D");
+    lab.0.rest();
+    assert_eq!(lab.read("web.calls"), "alpha start\n");
+    assert!(lab.holds(RUNS));
+}
+
+#[test]
+#[ignore = "slow: a lab"]
+fn a_server_outside_a_control_group_is_ended() {
+    let Some(lab) = Lab::new("a server that was found running") else {
+        return;
+    };
+    // A person has started the server. It loses its pid file and its first process while the daemon is restarted.
+    lab.0.run("mkdir /run/disk; : >/run/disk/found; setsid sh -c 'sleep 4711 & echo $$ >/run/found.pid; wait' >/dev/null 2>&1 &");
+    eventually("the server runs", || lab.holds("test -s /run/found.pid"));
+    let pid_file = r#"<instance_attributes id="p"><nvpair id="p-file" name="pidfile" value="/run/found.pid"/></instance_attributes><operations>"#;
+    lab.configure(
+        "found",
+        &resource("found", "stop", "").replace("<operations>", pid_file),
+    );
+    eventually("the server is recorded", || {
+        lab.holds("ls /run/systole/found-servers/found@*.resource")
+    });
+    lab.0.rest();
+    // An earlier release has kept no record, and the resource has no monitor.
+    lab.0.run("rm /run/systole/found-servers/*");
+    lab.kill_crmd();
+    eventually("the server is recorded again", || {
+        lab.holds("ls /run/systole/found-servers/found@*.resource")
+    });
+    lab.0
+        .run("kill -9 $(cat /run/found.pid); rm /run/found.pid");
+    lab.kill_crmd();
+    lab.move_away("found");
+    assert!(!lab.holds(RUNS));
+
+    // The node has no control groups, as in a lab without root.
+    lab.0.run("mount -t tmpfs none /sys/fs/cgroup");
+    lab.kill_crmd();
+    lab.start("web", "setsid sleep 4711 &", &resource("web", "stop", ""));
+    assert!(!lab.holds(&format!("grep web /proc/$({RUNS})/cgroup")));
+    lab.move_away("web");
+    assert!(!lab.holds(RUNS));
     assert_eq!(lab.0.fenced(), 0);
 }

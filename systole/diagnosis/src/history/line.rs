@@ -63,7 +63,7 @@ pub(super) fn of(event: &Occurrence, by: &str) -> Option<Line> {
         What::Decided { changes, more, .. } => ("decided", Plain, decided(by, changes, *more)),
         What::Dropped { count } => ("dropped", Notice, format!("{count} events of {by} are missing here: they could not be written to its disk")),
         What::Fenced(fenced) => return Some(of_fenced(fenced, event.details.confirmation)),
-        What::Operation(operation) => return of_operation(operation, by),
+        What::Operation(operation) => return of_operation(operation, &event.details.ended_processes, by),
         What::ClockSet(step) if step.leads => ("clock-set", Notice, format!("the cluster's clock, that of {by}, went {} by {}; earlier times are converted",
             if step.by_ms < 0 { "back" } else { "forward" }, span(step.by_ms.saturating_abs()))),
         What::Running(_) | What::ClockSet(_) => return None,
@@ -158,11 +158,18 @@ fn of_fenced(fenced: &Fenced, known: Option<Confirmation>) -> Line {
     line("fenced", Tone::Notice, proof)
 }
 
-fn of_operation(operation: &Operation, node: &str) -> Option<Line> {
+fn of_operation(operation: &Operation, ended: &[String], node: &str) -> Option<Line> {
     let Operation { resource, name, .. } = operation;
     let took = match operation.took_ms {
         ms if ms > SLOW_MS => format!(" after {}", span(ms)),
         _ => String::new(),
+    };
+    let left = match ended {
+        [] => String::new(),
+        _ => format!(
+            "; its agent had left {} running, which the node has ended",
+            ended.join(", ")
+        ),
     };
     if let Some(failure) = &operation.failure {
         if !operation.has_failed() {
@@ -179,7 +186,7 @@ fn of_operation(operation: &Operation, node: &str) -> Option<Line> {
         return Some(line(
             "failed",
             Tone::Bad,
-            format!("{resource}: {name} FAILED on {node}{took}: {why}"),
+            format!("{resource}: {name} FAILED on {node}{took}: {why}{left}"),
         ));
     }
     let (kind, did) = match (name.as_str(), operation.role) {
@@ -205,7 +212,7 @@ fn of_operation(operation: &Operation, node: &str) -> Option<Line> {
     Some(line(
         kind,
         tone,
-        format!("{resource} {did} on {node}{took}"),
+        format!("{resource} {did} on {node}{took}{left}"),
     ))
 }
 
