@@ -8,6 +8,8 @@ use crate::{
     value::digest,
 };
 
+pub use crate::read::retries::EARLY_FAILURES;
+
 /// The feature set written into entries.
 pub const FEATURE_SET: &str = "3.20.1";
 

@@ -231,6 +231,9 @@ pub(super) fn pause(c: &Cluster, node: NodeIx, pause: Pause) -> Reason {
     let node = &c.nodes[node].name;
     let (operation, until) = (pause.operation, cib::dates::show(pause.until_s));
     let text = match pause.is_strict {
+        true if pause.is_restart => {
+            format!("restarts have not helped on {node}, so the next one waits until {until}")
+        }
         true => {
             format!("{operation} keeps failing on {node}, and is not tried there before {until}")
         }

@@ -174,9 +174,15 @@ fn update_runnable(c: &mut Cluster, ix: ActIx, rsc: RscIx) {
         }
     } else if !dc && n.pending {
         c.acts[ix].runnable = false;
-    } else if c.acts[ix].task == Task::Start && c.pauses.of_start(rsc, node).is_some() {
+    } else if c.acts[ix].task == Task::Start
+        && let Some(pause) = c.pauses.of_start(rsc, node)
+    {
         c.acts[ix].runnable = false;
-        set_reason(c, ix, "a pause after failed starts", true);
+        let reason = match pause.is_restart {
+            true => "a pause after restarts that did not help",
+            false => "a pause after failed starts",
+        };
+        set_reason(c, ix, reason, true);
     } else if c.acts[ix].needs == Requires::Nothing {
         // An action that requires nothing is always re-evaluated; a reason set earlier no longer applies.
         c.acts[ix].reason = None;

@@ -13,6 +13,8 @@ pub struct Pause {
     pub operation: &'static str,
     /// Whether the pause holds even if no other node can take the role.
     pub is_strict: bool,
+    /// Whether it follows restarts that have not helped. Such a pause sends the primitive to no other node.
+    pub is_restart: bool,
     /// When it ends, in seconds since the epoch.
     pub until_s: i64,
 }

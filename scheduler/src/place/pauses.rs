@@ -28,6 +28,8 @@ pub(super) fn note(c: &mut Cluster, rsc: RscIx, node: NodeIx) {
 }
 
 /// Bans a primitive from the nodes on which it has a pause, if that leaves it a node. Its other scores must be final.
+///
+/// A restart waits in place, because only `migration-threshold` and `move-after-failures` say when failed monitors move a resource.
 pub(super) fn avoid(c: &mut Cluster, rsc: RscIx) {
     if c.pauses.is_empty() {
         return;
@@ -35,7 +37,7 @@ pub(super) fn avoid(c: &mut Cluster, rsc: RscIx) {
     let nodes = c.rscs[rsc].allowed.nodes();
     let open = nodes.filter(|node| assign::available(c, rsc, *node, true, true));
     let (paused, sound): (Vec<NodeIx>, Vec<NodeIx>) =
-        open.partition(|node| of_start(c, rsc, *node).is_some());
+        open.partition(|node| of_start(c, rsc, *node).is_some_and(|it| !it.is_restart));
     if !sound.is_empty() {
         for node in paused {
             add_node_score(c, rsc, Some(node), -INFINITY, CAUSE);

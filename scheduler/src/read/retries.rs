@@ -1,4 +1,5 @@
-//! When a start or a promotion that has failed on a node is tried there again, if no ban settles that.
+//! When a start or a promotion that has failed on a node is tried there again, if no ban settles that. The same for a restart, if
+//! the restarts before it have not helped.
 //!
 //! A retry that takes a serving resource away waits long, and one that interrupts nothing waits briefly. Both pauses double with
 //! every failure. They follow from the fail counts and the time alone, so they outlast a coordinator, and end with a clean-up or
@@ -7,9 +8,11 @@
 //! Pacemaker has no such pauses. A history that none of our coordinators has written has none either, so that its saved documents
 //! give its decisions.
 
+use cib::{Element, value};
+
 use crate::{
     model::{
-        Cluster, NodeIx, Role, RscIx,
+        Cluster, Failed, NodeIx, Role, RscIx,
         pauses::{self, Pause},
     },
     read::{
@@ -21,6 +24,13 @@ use crate::{
 
 /// From this many failures on, a failure is taken to be no accident.
 const REPEATED: i32 = 3;
+
+/// The attribute of a history (`<lrm_resource>`) in which its node counts how many times in a row a monitor has failed soon after the
+/// resource was started or promoted. It outlasts the expiry of those failures, so that a short `failure-timeout` allows no new burst.
+pub const EARLY_FAILURES: &str = "early-failures";
+
+/// So many of those failures are answered without a pause.
+const IMMEDIATE_RESTARTS: i32 = 5;
 
 /// The first and the longest pause in which a node is tried only if no other can take the resource, in seconds.
 const LAST_RESORT_S: (i64, i64) = (300, 86_400);
@@ -40,6 +50,7 @@ pub(crate) fn pause(c: &mut Cluster, rsc: RscIx, node: NodeIx, role: Role) -> Op
         after(c, rsc, node, role, Attempt::Start),
         after(c, rsc, node, role, Attempt::Promotion),
         after(c, rsc, node, role, Attempt::Primary),
+        after_restarts(c, rsc, node, role),
     ];
     let mut pause = pauses::strongest(found.into_iter().flatten())?;
     if let Some(Expiry::At(at_s)) = failures::expiry(c, rsc, node) {
@@ -85,20 +96,84 @@ fn after(c: &Cluster, rsc: RscIx, node: NodeIx, role: Role, attempt: Attempt) ->
         return None;
     }
     // A `migration-threshold` says how often to try. A failed primary is restarted, because another copy may lack its writes.
-    let has_limit = (1..INFINITY).contains(&c.rscs[rsc].migration_threshold);
-    let is_repeated = found.count >= REPEATED && !has_limit && attempt != Attempt::Primary;
+    let is_repeated = found.count >= REPEATED && !has_limit(c, rsc) && attempt != Attempt::Primary;
     let pause = |is_strict, length_s: i64| {
         let until_s = found.last_s.saturating_add(length_s);
         (c.now_s < until_s).then_some(Pause {
             role,
             operation,
             is_strict,
+            is_restart: false,
             until_s,
         })
     };
     let strict = pause(true, doubled(STRICT_S, found.count - REPEATED)).filter(|_| is_repeated);
     let last_resort = pause(false, doubled(LAST_RESORT_S, found.count - 1));
     strict.or(last_resort.filter(|_| is_repeated || serves_elsewhere(c, rsc, node, role)))
+}
+
+/// Returns the pause for a role after restarts that have not helped.
+fn after_restarts(c: &Cluster, rsc: RscIx, node: NodeIx, role: Role) -> Option<Pause> {
+    let r = &c.rscs[rsc];
+    let history = histories::on_node(c, node, failures::name(c, rsc))?;
+    let in_a_row: i32 = history.attr(EARLY_FAILURES)?.parse().ok()?;
+    // A failover may need the fence device.
+    if in_a_row <= IMMEDIATE_RESTARTS || has_limit(c, rsc) || r.is_fence_device() {
+        return None;
+    }
+    let interval_ms = failed_monitor_ms(history)?;
+    let failed_s = failures::of_operation(c, rsc, node, "monitor", interval_ms).last_s;
+    let until_s = failed_s.saturating_add(doubled(STRICT_S, in_a_row - IMMEDIATE_RESTARTS - 1));
+    if c.now_s >= until_s || works_on(c, rsc, node, role) || has_moved(c, rsc, node, failed_s) {
+        return None;
+    }
+    let is_left_running = |copy: &RscIx| {
+        let copy = &c.rscs[*copy];
+        copy.running_on.contains(&node) && copy.failed != Failed::NeedsStop
+    };
+    let all = copies(c, rsc, c.is_anonymous_instance(rsc));
+    let keeps_running = all.iter().any(is_left_running);
+    let was_primary = primary_interval_ms(c, rsc) == Some(interval_ms);
+    let applies = match (role, keeps_running) {
+        // With `on-fail=demote`, the promotion is all of the restart.
+        (Role::Promoted, true) => was_primary,
+        // No other copy waits for this one. But a failed primary keeps its claim, because another copy may lack its writes.
+        (Role::Promoted, false) => !was_primary || serves_elsewhere(c, rsc, node, role),
+        _ => !keeps_running,
+    };
+    applies.then_some(Pause {
+        role,
+        operation: "monitor",
+        is_strict: true,
+        is_restart: true,
+        until_s,
+    })
+}
+
+/// Returns the interval of the recurring monitor whose failure is the last one in a history.
+fn failed_monitor_ms(history: &Element) -> Option<u32> {
+    let failure = history.children().find(|it| histories::is_last_failure(it));
+    let monitor = failure.filter(|it| it.attr("operation") == Some("monitor"))?;
+    monitor.attr("interval")?.parse().ok().filter(|ms| *ms > 0)
+}
+
+/// Whether the primitive has run on another node since it failed on this one. Its next start here is then a move, and no restart.
+fn has_moved(c: &Cluster, rsc: RscIx, node: NodeIx, failed_s: i64) -> bool {
+    let is_later_run = |entry: &Element| {
+        let at_s = entry.attr("last-rc-change").and_then(value::integer);
+        matches!(entry.attr("operation"), Some("start" | "stop")) && at_s > Some(failed_s)
+    };
+    let has_run_on = |other: NodeIx| {
+        let history = histories::on_node(c, other, failures::name(c, rsc));
+        c.rscs[rsc].running_on.contains(&other)
+            || history.is_some_and(|it| it.children().any(is_later_run))
+    };
+    let mut others = c.nodes.indices().filter(|other| *other != node);
+    !c.is_anonymous_instance(rsc) && others.any(has_run_on)
+}
+
+fn has_limit(c: &Cluster, rsc: RscIx) -> bool {
+    (1..INFINITY).contains(&c.rscs[rsc].migration_threshold)
 }
 
 fn doubled((first_s, longest_s): (i64, i64), times: i32) -> i64 {

@@ -1,4 +1,5 @@
 //! A start or a promotion that has failed is tried again only after a pause, above all if the retry would interrupt a service.
+//! So is a restart, if the restarts before it have not helped.
 
 use crate::small::{DUMMY, NO_PARAMETERS, NOW_S, Small, UUID};
 
@@ -6,9 +7,9 @@ const PLAIN: &str = "plain";
 const GROUP: &str = "group";
 const PROMOTABLE: &str = "promotable";
 
-/// What a node knows of the primitive `it`: its attributes and the entries of its history.
+/// What a node knows of the primitive `it`: its attributes, the entries of its history, and its early failures in a row.
 #[derive(Clone, Default)]
-struct Node(String, String);
+struct Node(String, String, u32);
 
 impl Node {
     fn did(mut self, id: &str, operation: &str, rc: u8) -> Self {
@@ -74,8 +75,8 @@ fn cluster(kind: &str, meta: &str, nodes: [Node; 2]) -> cib::Element {
             r#"rsc="all" role="Promoted""#,
         ),
     };
-    let [alpha, beta] = nodes.map(|Node(attributes, entries)| {
-        format!(r#"{attributes}|<lrm_resource id="it" {DUMMY}>{entries}</lrm_resource>"#)
+    let [alpha, beta] = nodes.map(|Node(attributes, entries, early)| {
+        format!(r#"{attributes}|<lrm_resource id="it" {DUMMY} early-failures="{early}">{entries}</lrm_resource>"#)
     });
     let small = Small {
         options: &[("stonith-enabled", "false")],
@@ -135,9 +136,9 @@ fn an_expiry_ends_a_pause() {
 
 #[test]
 fn a_history_of_pacemaker_has_no_pause() {
-    let Node(attributes, entries) = failed("promote", 1, "start");
+    let Node(attributes, entries, early) = failed("promote", 1, "start");
     let entries = entries.replace(UUID, "0d9f6c1e-7a52-4c0b-9a55-3f1f6a1c2b77");
-    let cib = beside_primary("", Node(attributes, entries));
+    let cib = beside_primary("", Node(attributes, entries, early));
     assert_eq!(done(&cib, 0), TAKEN_OVER);
 }
 
@@ -211,4 +212,112 @@ fn a_start_that_fails_everywhere_is_not_given_up() {
     );
     waits(&cib, 10, "start alpha");
     assert!(scheduler::schedule(&cib, NOW_S).stuck.is_empty());
+}
+
+/// The intervals of the monitors of the promoted role, and of any other.
+const PRIMARY_MS: u32 = 1_000;
+const OTHER_MS: u32 = 2_000;
+
+/// A node on which a monitor has failed just after this operation, so many times in a row. The failure is not yet recovered.
+fn crashed(operation: &str, interval_ms: u32, in_a_row: u32) -> Node {
+    /// The digest of a recurring operation includes its timeout.
+    const DIGEST: &str = "4811cef7f7f94e3a35a70be7916cb2fd";
+    let node = after(operation).counted(&format!("monitor_{interval_ms}"), 50);
+    let failure = Node::default().did("last_failure", "monitor", 7).1;
+    let failure = failure
+        .replace(r#"interval="0""#, &format!(r#"interval="{interval_ms}""#))
+        .replace(r#"call-id="1""#, r#"call-id="2""#)
+        .replace(NO_PARAMETERS, DIGEST);
+    Node(node.0, node.1 + &failure, in_a_row)
+}
+
+/// The same after the stop.
+fn crashed_and_stopped(interval_ms: u32, in_a_row: u32) -> Node {
+    let mut node = crashed("stop", interval_ms, in_a_row);
+    node.1 = node.1.replace(r#"call-id="1""#, r#"call-id="3""#);
+    node
+}
+
+/// Sets an attribute of the element with this id.
+fn set(cib: &mut cib::Element, id: &str, name: &str, value: &str) {
+    if cib.id() == Some(id) {
+        cib.set_attr(name, value);
+    }
+    cib.children_mut().for_each(|it| set(it, id, name, value));
+}
+
+#[test]
+fn restarts_that_do_not_help_wait_ever_longer_on_their_node() {
+    for kind in [PLAIN, GROUP] {
+        let with = |meta, alpha| cluster(kind, meta, [alpha, after("stop")]);
+        let at_once = "start alpha, stop alpha";
+        assert_eq!(done(&with("", crashed("start", OTHER_MS, 5)), 0), at_once);
+        assert_eq!(
+            done(&with("", crashed("start", OTHER_MS, 6)), 0),
+            "stop alpha"
+        );
+        for (in_a_row, pause_s) in [(6, 5), (7, 10), (9, 40), (10, 60), (1_000, 60)] {
+            let cib = with("", crashed_and_stopped(OTHER_MS, in_a_row));
+            waits(&cib, pause_s, "start alpha");
+            assert!(scheduler::schedule(&cib, NOW_S).stuck.is_empty());
+        }
+        let limited = with("migration-threshold=99", crashed("start", OTHER_MS, 50));
+        assert_eq!(done(&limited, 0), at_once);
+    }
+}
+
+#[test]
+fn a_move_waits_for_no_restart() {
+    let paused = || crashed_and_stopped(OTHER_MS, 10);
+    let mut cib = cluster(PLAIN, "", [paused(), after("stop")]);
+    set(&mut cib, "l", "node", "beta");
+    assert_eq!(done(&cib, 0), "start beta");
+
+    let mut cib = cluster(
+        PLAIN,
+        "move-after-failures=50",
+        [crashed("start", OTHER_MS, 10), after("stop")],
+    );
+    set(&mut cib, "l", "score", "100");
+    assert_eq!(done(&cib, 0), "start beta, stop alpha");
+
+    // The way back is open too, also when the stop on beta has ended.
+    let cib = cluster(PLAIN, "", [paused(), after("start")]);
+    assert_eq!(done(&cib, 1), "start alpha, stop beta");
+    let mut beta = after("stop");
+    beta.1 = beta.1.replace(&NOW_S.to_string(), &(NOW_S + 1).to_string());
+    assert_eq!(
+        done(&cluster(PLAIN, "", [paused(), beta]), 1),
+        "start alpha"
+    );
+}
+
+#[test]
+fn no_promotion_waits_for_the_restart_of_a_replica() {
+    let with = |beta| cluster(PROMOTABLE, "", [crashed_and_stopped(OTHER_MS, 10), beta]);
+    assert_eq!(done(&with(after("start")), 0), "promote beta");
+    assert_eq!(done(&with(after("promote")), 0), "");
+}
+
+#[test]
+fn a_primary_whose_restart_waits_keeps_its_claim_but_displaces_no_other() {
+    let with = |beta| cluster(PROMOTABLE, "", [crashed_and_stopped(PRIMARY_MS, 6), beta]);
+    waits(&with(after("start")), 5, "promote alpha, start alpha");
+    assert_eq!(done(&with(after("promote")), 0), "");
+}
+
+#[test]
+fn a_primary_that_is_only_demoted_keeps_running_and_its_promotion_waits() {
+    let with = |in_a_row| {
+        let unscored = Node::default().did("last", "start", 0);
+        let mut alpha = crashed("promote", PRIMARY_MS, in_a_row);
+        alpha.1 = alpha.1.replace(r#"rc-code="7""#, r#"rc-code="9""#);
+        let mut cib = cluster(PROMOTABLE, "", [alpha, unscored]);
+        set(&mut cib, "o", "on-fail", "demote");
+        done(&cib, 0)
+    };
+    assert_eq!(
+        [with(5), with(6)],
+        ["demote alpha, promote alpha", "demote alpha"]
+    );
 }

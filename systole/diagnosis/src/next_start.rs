@@ -42,7 +42,7 @@ impl<'d> NextStarts<'d> {
         for failure in own.filter(|failure| would_be_tried(view, failure)) {
             let (part, node) = (&view.resources[failure.resource], &view.nodes[failure.node]);
             if !bars(view, failure) {
-                let may_pause = failure.task == "start" || part.in_promotable;
+                let may_pause = matches!(&*failure.task, "start" | "monitor") || part.in_promotable;
                 let pause = may_pause.then(|| self.reading().pause(&part.id, &node.name));
                 let pause = pause.flatten();
                 paused.extend(pause.map(|it| (it.until_s, of_pause(&part.name, &node.name, it))));
@@ -86,6 +86,11 @@ fn of_pause(name: &str, node: &str, pause: Pause) -> String {
         false => ", unless no other node can take it",
     };
     let until = scheduler::show_moment(pause.until_s);
+    if pause.is_restart {
+        return format!(
+            "Restarts of {name} on {node} have not helped, so the next one there is due at {until}."
+        );
+    }
     format!("{name} will not be {done} on {node} again before {until}{unless}.")
 }
 

@@ -124,6 +124,30 @@ fn the_next_start_follows_the_stop_by_the_failure_timeout() {
 }
 
 #[test]
+fn a_restart_that_waits_has_its_time() {
+    let mut alpha = Node::default()
+        .did("last_failure", "monitor", 7, FAILED_S)
+        .with("fail-count-it#monitor_1000", "7")
+        .with("last-failure-it#monitor_1000", &FAILED_S.to_string());
+    alpha.history = alpha
+        .history
+        .replace(r#"interval="0""#, r#"interval="1000""#);
+    // The digest of a recurring operation includes its timeout.
+    alpha.history = alpha.history.replace(
+        "f2317cad3d54cec5d7d7aa7d0bf35cf8",
+        "4811cef7f7f94e3a35a70be7916cb2fd",
+    );
+    let place = web("", [alpha.stopped_after(0), Node::default()]);
+    let history = r#"<lrm_resource early-failures="7" "#;
+    place.write(
+        "cib.xml",
+        &place.read("cib.xml").replacen("<lrm_resource ", history, 1),
+    );
+    let words = "Restarts of it on alpha have not helped, so the next one there is due at 2100-01-01 00:00:10Z.";
+    both_say(&place, "it", words);
+}
+
+#[test]
 fn no_start_is_promised_that_will_not_come() {
     let failed = || [0, 0].map(|stop_s| Node::failed_to_start().stopped_after(stop_s));
     let words = "it will not be tried again on alpha, beta until you clean it up.";

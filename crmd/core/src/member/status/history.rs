@@ -6,6 +6,7 @@
 use crate::input::{AgentOutcome, ExecStatus};
 use cib::{Element, Word};
 use protocol::action::AgentAction;
+use scheduler::history::EARLY_FAILURES;
 use std::collections::BTreeMap;
 
 /// Feature set of the entries (that of Pacemaker 3.0.2).
@@ -129,6 +130,9 @@ pub(crate) fn recorded(history: Option<&Element>, run: &Execution<'_>, failed: b
     if let Some(machine) = action.parameters.get("CRM_meta_container") {
         element.set_attr(MACHINE, machine);
     }
+    if let Some(outcome) = run.outcome.filter(|_| failed) {
+        count_early_failure(&mut element, action, outcome);
+    }
     if run.outcome.is_some() {
         // Only one operation runs at a time: any other pending one was interrupted, and this result replaces it.
         element.retain_children(|e| e.attr("op-status") != Some("-1"));
@@ -142,6 +146,38 @@ pub(crate) fn recorded(history: Option<&Element>, run: &Execution<'_>, failed: b
         put(&mut element, operation(run, &id_of(action, true)));
     }
     element
+}
+
+/// Keeps [`EARLY_FAILURES`] up to date. The history does not have the failed result yet.
+fn count_early_failure(history: &mut Element, action: &AgentAction, outcome: &AgentOutcome) {
+    /// A start has helped if the resource then runs for this many seconds.
+    const STEADY_S: i64 = 30;
+    let is_recurring_monitor = action.operation == "monitor" && action.interval_ms > 0;
+    // A monitor that goes on failing in another way is the same failure.
+    let is_new = open_failure(history).is_none_or(|it| scheduler::history::is_degraded(rc_of(it)));
+    if !is_recurring_monitor || !is_new || scheduler::history::is_degraded(outcome.rc) {
+        return;
+    }
+    let number = |it: &Element, name| it.attr(name).and_then(cib::value::integer).unwrap_or(0);
+    let id = scheduler::history::entry_id(&action.resource, "start", 0, false);
+    let last = history.children().find(|entry| entry.id() == Some(&id));
+    let up_since_s = last.map_or(0, |it| {
+        number(it, "last-rc-change").saturating_add(number(it, "exec-time") / 1_000)
+    });
+    if outcome.started_wall_s.saturating_sub(up_since_s) < STEADY_S {
+        let count = number(history, EARLY_FAILURES).saturating_add(1);
+        history.set_attr(
+            EARLY_FAILURES,
+            count.min(cib::value::INFINITY.into()).to_string(),
+        );
+    } else {
+        history.remove_attr(EARLY_FAILURES);
+    }
+}
+
+fn rc_of(entry: &Element) -> i32 {
+    let rc = entry.attr("rc-code").and_then(|it| it.parse().ok());
+    rc.unwrap_or_default()
 }
 
 /// Adds a failure that was reported from outside to a history. Also returns its entry. A pending operation stays.

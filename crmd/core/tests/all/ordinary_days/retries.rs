@@ -1,4 +1,4 @@
-//! Failures that expire, and copies of a service that could not start beside their primary (36).
+//! Failures that expire, restarts that do not help, and copies of a service that could not start beside their primary (36).
 
 use super::*;
 
@@ -105,4 +105,95 @@ fn a_copy_that_started_before_the_primary_counts_after_its_next_monitor() {
     assert!(stage.was_ordered(said, "b", "promote") && has(&stage, HOLD));
     stage.pass(5_000);
     assert!(!has(&stage, HOLD));
+}
+
+/// r prefers a, and has a monitor every second.
+fn with_monitored(meta: &str) -> Stage {
+    let mut stage = Stage::serving();
+    let r = format!(
+        r#"<primitive id="r" class="ocf" provider="own" type="Server"><meta_attributes id="meta">{meta}</meta_attributes>
+        <operations><op id="monitor" name="monitor" interval="1s"/></operations></primitive>"#
+    );
+    let stopped = |value| option("stop-all-resources", value);
+    let r = change("create", "resources", &r);
+    for request in [
+        options(),
+        stopped("true"),
+        device(),
+        r,
+        prefers("a"),
+        stopped("false"),
+    ] {
+        stage.ask(request);
+    }
+    stage.pass(40_000);
+    stage
+}
+
+fn starts_of_r(stage: &Stage) -> usize {
+    let all = stage.ran.iter();
+    all.filter(|(id, what)| id == "r" && what == "start")
+        .count()
+}
+
+/// Lets time pass, and returns how often r was started on a meanwhile.
+fn restarts_within(stage: &mut Stage, ms: u64) -> usize {
+    let before = starts_of_r(stage);
+    stage.pass(ms);
+    starts_of_r(stage) - before
+}
+
+#[test]
+fn restarts_that_do_not_help_slow_down_until_a_clean_up() {
+    let mut stage = with_monitored("");
+    stage.sick.insert("r");
+    // The first failure has followed a long run.
+    assert_eq!(restarts_within(&mut stage, 4_000), 6);
+    // The pauses last 5, 10, 20 and 40 s, and then 60 s each.
+    assert_eq!(restarts_within(&mut stage, 80_000), 4);
+    assert_eq!(restarts_within(&mut stage, 180_000), 3);
+    stage.sick.clear();
+    let before = starts_of_r(&stage);
+    stage.ask(Request::Cleanup {
+        resource: Some("r".into()),
+        node: None,
+        failed_only: true,
+    });
+    stage.pass(1_000);
+    assert_eq!(starts_of_r(&stage), before + 1);
+    assert!(!has(&stage, "early-failures"));
+}
+
+#[test]
+fn failures_that_expire_allow_no_new_burst_of_restarts() {
+    let mut stage = with_monitored(r#"<nvpair id="t" name="failure-timeout" value="30s"/>"#);
+    stage.sick.insert("r");
+    stage.pass(50_000);
+    assert_eq!(restarts_within(&mut stage, 310_000), 10);
+}
+
+#[test]
+fn a_resource_that_has_run_for_a_while_is_restarted_at_once() {
+    let mut stage = with_monitored("");
+    stage.sick.insert("r");
+    stage.pass(30_000);
+    stage.sick.clear();
+    stage.pass(10_000);
+    for _ in 0..10 {
+        stage.pass(31_000);
+        stage.crashed.insert("r");
+        assert_eq!(restarts_within(&mut stage, 2_000), 1);
+    }
+}
+
+#[test]
+fn an_evacuation_does_not_wait_for_the_next_restart() {
+    let mut stage = with_monitored("");
+    stage.sick.insert("r");
+    stage.pass(90_000);
+    let said = stage.said.len();
+    let away = r#"<rsc_location id="away" rsc="r" node="b" score="INFINITY"/>"#;
+    stage.ask(change("create", "constraints", away));
+    stage.pass(500);
+    assert!(stage.was_ordered(said, "b", "start"));
 }

@@ -148,6 +148,8 @@ pub(crate) struct Stage {
     pub(crate) ahead_s: i64,
     /// Resources that are not running on this node until they are started again.
     pub(crate) crashed: BTreeSet<&'static str>,
+    /// Resources whose monitor fails on this node, however often they are started.
+    pub(crate) sick: BTreeSet<&'static str>,
     /// Its watchdog cannot be started.
     pub(crate) refuses_watchdog: bool,
     /// Its alerts: kind, node and description.
@@ -286,6 +288,7 @@ impl Stage {
             distrusts_log: false,
             ahead_s: 0,
             crashed: BTreeSet::new(),
+            sick: BTreeSet::new(),
             refuses_watchdog: false,
             alerts: Vec::new(),
             logged: Vec::new(),
@@ -427,6 +430,7 @@ impl Stage {
                 let fails = match &*action.operation {
                     "start" => self.failing.contains(&*action.resource),
                     "stop" => self.stuck.contains(&*action.resource),
+                    "monitor" if action.interval_ms > 0 => self.sick.contains(&*action.resource),
                     _ => false,
                 };
                 let restores = action.parameters.contains_key("CRM_meta_may_restore");
