@@ -66,6 +66,12 @@ pub fn can_be_chosen(report: &protocol::copies::Report) -> bool {
     copy.is_some_and(|copy| !copy.is_remote)
 }
 
+/// Returns whether this is the report of a primary whose answers wait for the replicas in the record.
+#[must_use]
+pub fn waits_for_replicas(report: &protocol::copies::Report) -> bool {
+    rules::Hints::of(report).awaits
+}
+
 /// Returns whether the primary that has made this report keeps its data only in memory.
 #[must_use]
 pub fn is_volatile(report: &protocol::copies::Report) -> bool {

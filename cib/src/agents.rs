@@ -34,6 +34,8 @@ pub enum Capability {
     ReportsCopies,
     /// Its primary's commits wait for the standbys in that record.
     WaitsForStandbys,
+    /// It can also run as a cache, whose answers wait for no standby. The report of its primary says whether they wait.
+    CanBeCache,
     /// It keeps the data that a new copy replaces.
     SetsOldDataAside,
     /// It puts settings of its own into a server's files, and takes them out when its service is removed.
@@ -94,7 +96,9 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     ("systole", "notify", &[KeepsNoData]),
     // Databases and storage.
     ("systole", "postgresql", &[ChangesServerSettings]),
-    ("systole", "postgresql mariadb", &[WaitsForStandbys, SetsOldDataAside]),
+    ("systole", "postgresql mariadb", &[SetsOldDataAside]),
+    ("systole", "postgresql redis mariadb", &[WaitsForStandbys]),
+    ("systole", "redis", &[CanBeCache]),
     ("systole", "postgresql redis mariadb", &[WaitsWhenSilent, NeedsPromotionScore, ReportsCopies]),
     ("systole", "postgresql redis mariadb", &[FailsOverWhileReplicaStops]),
     ("systole", "redis mariadb", &[NamesItsProcess, HandsOverInDemotion]),

@@ -7,7 +7,7 @@ use cib::{
 };
 use protocol::copies::{self, Report, State};
 use replication::{Record, record::PROPERTY};
-use scheduler::view::{Node, Role, View};
+use scheduler::view::{Node, Resource, Role, View};
 use serde::{Serialize, Serializer, ser::SerializeMap as _};
 use std::{collections::BTreeMap, fmt};
 
@@ -61,7 +61,12 @@ pub(crate) fn lacking_standbys(document: &Element, view: &View) -> BTreeMap<Stri
         let mut nodes = in_service::serves_on(view, it);
         in_service::role_of(it) == Role::Promoted && nodes.next().is_some()
     });
-    let blocked = primaries.filter_map(|primary| {
+    let waits = |primary: &&Resource| {
+        let mut reports = copies::all(document).filter(|(_, id, _)| *id == primary.name);
+        !Agent::named(&primary.agent).has(Capability::CanBeCache)
+            || reports.any(|(.., report)| ocf_agents::redis::waits_for_replicas(&report))
+    };
+    let blocked = primaries.filter(waits).filter_map(|primary| {
         let record = property(document, &format!("{}{PROPERTY}", primary.name))?;
         let mut missing = Vec::from_iter(record.parse::<Record>().ok()?.copies().cloned());
         let instances = servers().filter(|it| it.name == primary.name);

@@ -1074,6 +1074,17 @@ fn commits_that_wait_for_a_lost_standby_are_a_problem() {
         shown(&without_beta)
             .contains("db has not yet dropped a lost standby: COMMITS WAIT for beta.")
     );
+    // Redis waits only if its primary says so, because it may be a cache.
+    for awaits in [true, false] {
+        let report = format!(
+            r#"<transient_attributes id="t"><instance_attributes id="i"><nvpair id="n" name="{}"
+            value='{{"state":"primary","for_agents":{{"awaits":{awaits}}}}}'/></instance_attributes></transient_attributes></node_state>"#,
+            protocol::copies::attribute("server")
+        );
+        let redis = without_beta.replace("postgresql", "redis");
+        let text = shown(&redis.replacen("</node_state>", &report, 1));
+        assert_eq!(text.contains("COMMITS WAIT for beta."), awaits, "{text}");
+    }
 }
 
 /// A refresh has erased what was known of web, and beta has been put into standby.
