@@ -2,6 +2,8 @@
 //!
 //! The parser and the store do not know them: what a cluster has stored must always open.
 
+pub mod instances;
+
 use crate::{
     Element,
     schema::{Problem, Severity},
@@ -11,6 +13,8 @@ use crate::{
 pub const MAX_NODES: usize = 10_000;
 /// The most `<primitive>` elements.
 pub(crate) const MAX_RESOURCES: usize = 100_000;
+/// The most primitives in all instances of clones and replicas of bundles together.
+const MAX_ALL_INSTANCES: usize = 200_000;
 /// The longest value of an attribute, in bytes.
 pub(crate) const MAX_VALUE_BYTES: usize = 16 << 20;
 
@@ -35,6 +39,11 @@ pub fn check(document: &Element) -> Vec<Problem> {
     for (count, limit, what) in [
         (nodes, MAX_NODES, "nodes"),
         (resources, MAX_RESOURCES, "resources"),
+        (
+            instances::count(document),
+            MAX_ALL_INSTANCES,
+            "instances in its clones and bundles",
+        ),
     ] {
         // The text has no count, so that an edit that removes some is not taken for a new error.
         if count > limit {
@@ -113,6 +122,31 @@ mod tests {
             texts(&pair(MAX_VALUE_BYTES + 1)),
             ["the attribute 'value' is longer than the limit of 16 MiB"]
         );
+    }
+
+    #[test]
+    fn the_instances_of_all_clones_count_together() {
+        let with = |clones: usize| {
+            let clone = |n| {
+                format!(
+                    r#"<clone id="c{n}"><meta_attributes><nvpair name="clone-max" value="2000"/></meta_attributes><primitive/></clone>"#
+                )
+            };
+            let all = String::from_iter((0..clones).map(clone));
+            let text = format!(
+                r#"<cib validate-with="none"><configuration><resources>{all}</resources></configuration></cib>"#
+            );
+            Element::parse(&text).unwrap()
+        };
+        assert!(check(&with(100)).is_empty());
+        let refused = edit::checked(&with(100), with(101))
+            .unwrap_err()
+            .to_string();
+        assert!(
+            refused.contains("the limit of 200000 instances"),
+            "{refused}"
+        );
+        assert!(edit::checked(&with(102), with(101)).is_ok());
     }
 
     #[test]

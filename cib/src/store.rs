@@ -5,9 +5,11 @@
 //! at any time leaves either the old or the new document readable. [`Store::load`] never uses a file that does not match its
 //! digest, and it reports everything that is wrong.
 
+mod includes;
 mod input;
 mod secrets;
 
+pub use includes::{Includes, MAX_INCLUDED_BYTES, MAX_INCLUDES};
 pub use input::{MAX_FILE_BYTES, read_bytes, read_bytes_from, read_text, read_text_from};
 pub use secrets::{Revealed, read_secret, reveal};
 

@@ -522,10 +522,16 @@ fn read(bytes: io::Result<Vec<u8>>, name: &str) -> Result<Element, Failure> {
 
 /// Estimates the memory that checking and scheduling a configuration take, as measured for small clusters.
 fn bytes_to_schedule(document: &Element) -> usize {
+    const FOR_A_PRIMITIVE_KIB: usize = 16;
     let configuration = document.child("configuration").into_iter();
-    let kibibytes = |element: &Element| if element.name() == "primitive" { 16 } else { 1 };
+    let kibibytes = |element: &Element| match element.name() {
+        "primitive" => FOR_A_PRIMITIVE_KIB,
+        _ => 1,
+    };
     let all = configuration.flat_map(Element::descendants).map(kibibytes);
-    all.sum::<usize>().saturating_mul(1024)
+    let instances = limits::instances::count(document).saturating_mul(FOR_A_PRIMITIVE_KIB);
+    all.fold(instances, usize::saturating_add)
+        .saturating_mul(1024)
 }
 
 /// Decompresses a file if necessary: Pacemaker compresses saved scheduler inputs (`pe-input-1.bz2`).

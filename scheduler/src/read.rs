@@ -6,7 +6,6 @@ pub(crate) mod constraints;
 pub(crate) mod failures;
 mod heard;
 pub(crate) mod histories;
-mod instance_limit;
 pub(crate) mod nodes;
 pub(crate) mod order_constraints;
 pub(crate) mod resources;

@@ -1,14 +1,19 @@
 //! Reads a configuration file as Redis does.
 
+use cib::store::{Includes, MAX_INCLUDES};
 use serde::{Deserialize, Serialize};
 use std::{
+    cell::RefCell,
     iter::Peekable,
     path::{Path, PathBuf},
     str::Bytes,
 };
 
 /// `include` lines are followed this deep, since they may form a loop.
-const MOST_INCLUDES: usize = 16;
+const DEEPEST: usize = 16;
+
+/// The most words in all directives together. Each takes many times its length in memory.
+const MOST_WORDS: usize = 1_000_000;
 
 /// The directives of a file and of those that it includes, as far as they can be read.
 #[derive(Clone, Debug, Default)]
@@ -26,12 +31,18 @@ pub(crate) struct Login {
 }
 
 /// Returns the name and the first argument of each directive of a configuration file in order, with those of the files that it includes.
-/// `read` returns the text of a file. Returns `None` if one cannot be read.
-pub fn directives(
-    file: &Path,
-    read: impl Fn(&Path) -> Option<String>,
-) -> Option<Vec<(String, String)>> {
-    let read = |file: &Path| vec![read(file).ok_or_else(String::new)];
+/// Returns `None` if one cannot be read.
+#[must_use]
+pub fn directives(file: &Path) -> Option<Vec<(String, String)>> {
+    let files = RefCell::new(Includes::default());
+    let read = |file: &Path| {
+        vec![
+            files
+                .borrow_mut()
+                .read_text(file)
+                .map_err(|it| it.to_string()),
+        ]
+    };
     let Config { lines, gap } = Config::read(file, Path::new(""), &read);
     let pairs = lines.into_iter().filter_map(|words| {
         let mut words = words.into_iter();
@@ -47,47 +58,23 @@ impl Config {
         folder: &Path,
         read: &impl Fn(&Path) -> Vec<Result<String, String>>,
     ) -> Self {
-        let mut config = Self::default();
-        if config.include(file, folder, read, MOST_INCLUDES).is_none() {
+        let mut reader = Reader {
+            config: Self::default(),
+            folder: folder.to_owned(),
+            read,
+            names: 0,
+            words: 0,
+        };
+        if let Err(why) = reader.include(file, DEEPEST).and_then(|()| reader.users()) {
             let file = file.display();
-            config.gap = Some(format!("the include lines of {file} form a loop"));
+            reader.config.gap = Some(match why {
+                Excess::Depth => format!("the include lines of {file} form a loop"),
+                Excess::Size => format!(
+                    "{file} and its includes exceed the limit of {MAX_INCLUDES} files or {MOST_WORDS} words"
+                ),
+            });
         }
-        // That file has only lines that begin with `user`.
-        if let Some(users) = config.value("aclfile").filter(|it| !it.is_empty()) {
-            for text in read(&config.folder(folder).join(users)).iter().flatten() {
-                config.lines.extend(text.lines().filter_map(words));
-            }
-        }
-        config
-    }
-
-    /// Returns `None` if the files are nested too deeply.
-    fn include(
-        &mut self,
-        file: &Path,
-        folder: &Path,
-        read: &impl Fn(&Path) -> Vec<Result<String, String>>,
-        depth: usize,
-    ) -> Option<()> {
-        let texts = read(file);
-        if let Some(why) = texts.iter().find_map(|it| it.as_ref().err()) {
-            self.gap.get_or_insert_with(|| why.clone());
-        }
-        for words in texts
-            .iter()
-            .flatten()
-            .flat_map(|it| it.lines())
-            .filter_map(words)
-        {
-            match &words[..] {
-                [name, other] if name.eq_ignore_ascii_case("include") => {
-                    let other = self.folder(folder).join(other);
-                    self.include(&other, folder, read, depth.checked_sub(1)?)?;
-                }
-                _ => self.lines.push(words),
-            }
-        }
-        Some(())
+        reader.config
     }
 
     /// Why some directives are not known, if that is so.
@@ -181,6 +168,74 @@ impl Config {
         match users.filter(|(name, _)| *name == "default").last() {
             Some((_, rules)) => admits_everybody(rules.iter().map(String::as_str)),
             None => self.value("requirepass").is_none_or(str::is_empty),
+        }
+    }
+}
+
+/// Why the reading has ended early.
+enum Excess {
+    Depth,
+    Size,
+}
+
+/// Collects the directives of a file and its includes.
+struct Reader<'r> {
+    config: Config,
+    /// The server's working directory after the directives so far.
+    folder: PathBuf,
+    read: &'r dyn Fn(&Path) -> Vec<Result<String, String>>,
+    /// How many files have been asked for. A name that matches none counts as one.
+    names: usize,
+    words: usize,
+}
+
+impl Reader<'_> {
+    fn include(&mut self, name: &Path, depth: usize) -> Result<(), Excess> {
+        let texts = (self.read)(name);
+        self.names += texts.len().max(1);
+        if let Some(why) = texts.iter().find_map(|it| it.as_ref().err()) {
+            self.config.gap.get_or_insert_with(|| why.clone());
+        }
+        if self.names > MAX_INCLUDES {
+            return Err(Excess::Size);
+        }
+        for line in texts.iter().flatten().flat_map(|it| it.lines()) {
+            let Some(words) = self.words_of(line)? else {
+                continue;
+            };
+            match &words[..] {
+                [name, other] if name.eq_ignore_ascii_case("include") => {
+                    let depth = depth.checked_sub(1).ok_or(Excess::Depth)?;
+                    self.include(&self.folder.join(other), depth)?;
+                    continue;
+                }
+                [name, next, ..] if name.eq_ignore_ascii_case("dir") => self.folder.push(next),
+                _ => {}
+            }
+            self.config.lines.push(words);
+        }
+        Ok(())
+    }
+
+    /// Adds the `aclfile`, which has only lines that begin with `user`.
+    fn users(&mut self) -> Result<(), Excess> {
+        let file = self.config.value("aclfile").filter(|it| !it.is_empty());
+        let texts = file.map(|it| (self.read)(&self.folder.join(it)));
+        for line in texts.iter().flatten().flatten().flat_map(|it| it.lines()) {
+            let words = self.words_of(line)?;
+            self.config.lines.extend(words);
+        }
+        Ok(())
+    }
+
+    /// Counts the words of a line before it splits the line.
+    fn words_of(&mut self, line: &str) -> Result<Option<Vec<String>>, Excess> {
+        if !line.trim_ascii().starts_with('#') {
+            self.words += line.split_ascii_whitespace().count();
+        }
+        match self.words <= MOST_WORDS {
+            true => Ok(words(line)),
+            false => Err(Excess::Size),
         }
     }
 }
@@ -298,11 +353,25 @@ mod tests {
             ["port", "dir"].map(|it| config.value(it)),
             [Some("1"), Some("/data")]
         );
-        let main = Path::new("/main");
-        assert_eq!(
-            directives(main, |it| (it == main).then(|| text.to_owned())),
-            None
-        );
+        let main = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&main, "port 1\ninclude /nonexistent").unwrap();
+        assert_eq!(directives(main.path()), None);
+    }
+
+    #[test]
+    fn includes_that_multiply_and_a_flood_of_words_end_the_reading() {
+        let (main, more) = ("include /more\n".repeat(101), "include /none\n".repeat(100));
+        let many = "a ".repeat(MOST_WORDS + 1);
+        for files in [
+            [("/main", &*main), ("/more", &more)],
+            [("/main", "include /more"), ("/more", &many)],
+        ] {
+            let gap = config(&files).gap.unwrap();
+            assert!(
+                gap.starts_with("/main and its includes exceed the limit"),
+                "{gap}"
+            );
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Finds and reads the files that a name in the configuration of Redis stands for.
 
 use crate::programs::Owner;
+use cib::store::{Includes, MAX_INCLUDES};
 use glob::{GlobResult, MatchOptions, Pattern};
 use std::{
     io,
@@ -16,7 +17,11 @@ const AS_IN_THE_SHELL: MatchOptions = MatchOptions {
 
 /// Returns the text of a file, or of each that a name with wildcards matches, or why it cannot be read. The server's user may say
 /// which files those are, so they are read with that user's rights.
-pub(super) fn texts_of(name: &Path, owner: Option<&Owner>) -> Vec<Result<String, String>> {
+pub(super) fn texts_of(
+    name: &Path,
+    owner: Option<&Owner>,
+    includes: &mut Includes,
+) -> Vec<Result<String, String>> {
     let cannot =
         |file: &Path, error: &io::Error| format!("cannot read {}: {error}", file.display());
     let found = match owner.map_or_else(|| matches(name), |it| it.run(|| matches(name))) {
@@ -25,9 +30,9 @@ pub(super) fn texts_of(name: &Path, owner: Option<&Owner>) -> Vec<Result<String,
     };
     let texts = found.into_iter().map(|file| {
         let file = file.map_err(|folder| cannot(folder.path(), folder.error()))?;
-        let text = match owner.map(|it| it.read(&file)) {
+        let text = match owner.map(|it| it.run(|| includes.read_bytes(&file))) {
             Some(bytes) => bytes.map(|it| String::from_utf8_lossy(&it).into_owned()),
-            None => cib::store::read_text(&file),
+            None => includes.read_text(&file),
         };
         text.map_err(|error| cannot(&file, &error))
     });
@@ -51,10 +56,15 @@ fn matches(name: &Path) -> io::Result<Vec<GlobResult>> {
         return Err(io::Error::other(unknown));
     }
     let pattern = Pattern::new(&text).map_err(io::Error::other)?;
-    let mut found = Vec::from_iter(glob::glob(&text).map_err(io::Error::other)?);
     // Given these options, the search itself would panic at a name that is not UTF-8.
     let is_other = |it: &PathBuf| it.is_dir() || !pattern.matches_path_with(it, AS_IN_THE_SHELL);
-    found.retain(|it| !it.as_ref().is_ok_and(is_other));
+    let all = glob::glob(&text).map_err(io::Error::other)?;
+    let all = all.filter(|it| !it.as_ref().is_ok_and(is_other));
+    let mut found = Vec::from_iter(all.take(MAX_INCLUDES + 1));
+    if found.len() > MAX_INCLUDES {
+        let text = format!("it matches more than the limit of {MAX_INCLUDES} files");
+        return Err(io::Error::other(text));
+    }
     found.sort_by_key(|it| it.as_ref().ok().map(|file| file.as_os_str().to_owned()));
     Ok(found)
 }
@@ -79,7 +89,8 @@ mod tests {
             fs::write(file, name).unwrap();
         }
         let text_of = |name| {
-            let texts = texts_of(&folder.path().join(name), None).into_iter();
+            let texts =
+                texts_of(&folder.path().join(name), None, &mut Includes::default()).into_iter();
             texts.collect::<Result<Vec<_>, _>>().map(|it| it.join("\n"))
         };
         for (pattern, expected) in [

@@ -90,6 +90,10 @@ mod tests {
     #[test]
     fn settings_that_are_not_all_known_are_an_error() {
         assert!(read("include lost", "").unwrap_err().contains("/lost: "));
+        let device = read("include /dev/zero", "").unwrap_err();
+        assert_eq!(device, "cannot read /dev/zero: it is not a regular file");
+        let large = read(&"include more.conf\n".repeat(17), &"#".repeat(1 << 20)).unwrap_err();
+        assert!(large.ends_with("the limit of 16 MiB"), "{large}");
         assert!(
             read("include *", "include *")
                 .unwrap_err()

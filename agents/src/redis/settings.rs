@@ -6,7 +6,10 @@ use super::{
     rules::durability::{Cache, LOG, Setting},
 };
 use crate::{call::Call, programs::Owner};
-use std::path::{Path, PathBuf};
+use std::{
+    cell::RefCell,
+    path::{Path, PathBuf},
+};
 
 /// The usual places of the server, each with its user.
 const SERVERS: [(&str, &str); 3] = [
@@ -86,7 +89,9 @@ impl Settings {
         let owner = Owner::named(parameter("user").unwrap_or(user));
         let given_folder = PathBuf::from(parameter("rundir").unwrap_or("/var/run/redis"));
         let folder = resolved(&given_folder);
-        let read = |name: &Path| includes::texts_of(name, owner.as_ref().ok());
+        let files = RefCell::default();
+        let read =
+            |name: &Path| includes::texts_of(name, owner.as_ref().ok(), &mut files.borrow_mut());
         let directives = Config::read(config, &folder, &read);
         let value = |name| directives.value(name);
         let is_on = |name| directives.is_on(name);

@@ -2,14 +2,16 @@
 
 use std::net::Ipv4Addr;
 
-use cib::{Element, options::clone, value};
+use cib::{
+    Element,
+    limits::instances::{self, MAX_REPLICAS},
+    options::clone,
+    value,
+};
 
 use crate::{
     model::{BundleSettings, Cluster, Discover, NodeIx, NodeKind, Replica, RscIx},
-    read::{
-        instance_limit::{self, MAX_REPLICAS},
-        nodes, resources,
-    },
+    read::{nodes, resources},
     value::score::{self, INFINITY},
 };
 
@@ -149,7 +151,7 @@ fn read<'x>(c: &mut Cluster, ix: RscIx, xml: &'x Element) -> Option<Config<'x>> 
 fn within_limit(c: &mut Cluster, ix: RscIx, xml: &Element, replicas: u32, per_host: u32) -> u32 {
     let hosts = c.nodes.iter().filter(|n| !n.bundle).count();
     let hosts = u32::try_from(hosts).unwrap_or(u32::MAX);
-    let (used, cut) = instance_limit::apply(replicas, MAX_REPLICAS, hosts, per_host);
+    let (used, cut) = instances::apply(replicas, MAX_REPLICAS, hosts, per_host);
     if let Some(why) = cut {
         c.problem(format!(
             "line {}: bundle '{}': replicas={replicas} {why}",

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use cib::{
     Element,
+    limits::instances::{self, MAX_INSTANCES},
     options::{Setting, clone, operation, resource},
     value,
 };
@@ -13,11 +14,7 @@ use crate::{
         CloneSettings, Cluster, Kind, Maintenance, MultiplyActive, OpDef, Presence, Purpose,
         Requires, RestartType, Role, Rsc, RscIx,
     },
-    read::{
-        bundles,
-        instance_limit::{self, MAX_INSTANCES},
-        nodes,
-    },
+    read::{bundles, nodes},
     value::{
         document::section,
         names, nvpairs,
@@ -495,7 +492,7 @@ fn unpack_clone(c: &mut Cluster, ix: RscIx, xml: &Element) {
             "clone-node-max is ignored: a node runs only one instance of an anonymous clone",
         );
     }
-    let (max, cut) = instance_limit::apply(wanted, MAX_INSTANCES, nodes, node_max);
+    let (max, cut) = instances::apply(wanted, MAX_INSTANCES, nodes, node_max);
     if let Some(why) = cut {
         let id = &c.rscs[ix].id;
         c.problem(format!("clone '{id}': clone-max={wanted} {why}"));

@@ -588,7 +588,9 @@ impl Taker {
 /// Reads libvirt's definition of a virtual machine.
 fn definition(file: &Path) -> Result<Element, String> {
     let cannot = |error: &dyn std::fmt::Display| format!("cannot read {}: {error}", file.display());
-    let text = cib::store::read_text(file).map_err(|error| cannot(&error))?;
+    let text = cib::store::Includes::default()
+        .read_text(file)
+        .map_err(|error| cannot(&error))?;
     Element::parse(&text).map_err(|error| cannot(&error))
 }
 

@@ -2,6 +2,7 @@
 
 use super::lines::File;
 use crate::migrate::installation::KEEPALIVED as CONF;
+use cib::store::{Includes, MAX_INCLUDES};
 use client::{Failure, exit};
 use ocf_agents::script::obstacles;
 use std::path::{Component, Path, PathBuf};
@@ -55,9 +56,18 @@ impl Given {
         }
     }
 
-    pub(super) fn main(&self) -> Result<File, Failure> {
-        let file = read(self.main_path(), DIRECTORY.into());
-        file.map_err(|text| Failure::new(exit::NO_INPUT, text))
+    /// Returns the main file and its text. A file that the user has named may be a pipe.
+    pub(super) fn main(&self) -> Result<(File, String), Failure> {
+        let (path, directory) = (self.main_path(), DIRECTORY.into());
+        let file = File { path, directory };
+        let text = file.text(|path| match path == self.path {
+            true => cib::store::read_text(path),
+            false => Includes::default().read_text(path),
+        });
+        Ok((
+            file,
+            text.map_err(|text| Failure::new(exit::NO_INPUT, text))?,
+        ))
     }
 
     /// Returns the files that an `include` names. `from` is the directory of the including file on the node.
@@ -78,7 +88,13 @@ impl Given {
                 let path = path.map_err(|error| error.to_string())?;
                 let on_node = Path::new(original).join(path.strip_prefix(&copy).unwrap_or(&path));
                 if let Some(directory) = on_node.parent().filter(|_| !path.is_dir()) {
-                    files.push(read(path, directory.to_owned())?);
+                    let directory = directory.to_owned();
+                    files.push(File { path, directory });
+                }
+                if files.len() > MAX_INCLUDES {
+                    return Err(format!(
+                        "it matches more than the limit of {MAX_INCLUDES} files"
+                    ));
                 }
             }
         }
@@ -111,22 +127,6 @@ impl Given {
         ))?;
         Ok((copy.strip_prefix(".").unwrap_or(copy).to_owned(), original))
     }
-}
-
-fn read(path: PathBuf, directory: PathBuf) -> Result<File, String> {
-    let refused =
-        |reason: &dyn std::fmt::Display| format!("cannot read {}: {reason}", path.display());
-    let text = cib::store::read_text(&path).map_err(|error| refused(&error))?;
-    if text.contains('\0') {
-        return Err(refused(
-            &"it is not text, or is UTF-16 without a byte order mark; save it as UTF-8",
-        ));
-    }
-    Ok(File {
-        path,
-        directory,
-        text,
-    })
 }
 
 /// Resolves `..` without asking the file system, because the path is one of another machine.

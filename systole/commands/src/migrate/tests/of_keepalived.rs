@@ -521,6 +521,18 @@ fn a_mistake_is_named_with_its_line() {
             "include other.conf",
             "line 7: include other.conf: there is no such file",
         ),
+        (
+            &"x".repeat(70_000),
+            "line 7: the line is longer than the limit of 64 KiB",
+        ),
+        (
+            &format!("$A={}\n{}", "x".repeat(60_000), "$A y\n".repeat(300)),
+            "the limit of 200000 lines or 16 MiB",
+        ),
+        (
+            &"include none*\n".repeat(10_001),
+            "the limit of 10000 includes",
+        ),
         ("include /opt/*.conf", "outside /etc/keepalived"),
         ("~SEQ(N, 1, 3) priority $N", "line 7: ~SEQ"),
         (
@@ -553,4 +565,16 @@ fn without_the_option_it_reads_this_node_and_asks_for_the_others() {
     let done = Done::of(old.unwrap(), root.path());
     done.tells(Fate::Taken, &["7 on oak.example"]);
     done.fails("--keepalived oak.example=DIR --keepalived NODE=DIR");
+}
+
+#[test]
+fn an_include_is_read_only_when_its_turn_comes_and_within_a_limit() {
+    let large = "#".repeat(cib::store::MAX_INCLUDED_BYTES + 1);
+    let beside = |name| {
+        let files = [("oak/keepalived.conf", "include *"), (name, &*large)];
+        of_files(&["oak"], &files)
+    };
+    beside("oak/old.log").fails("a file includes itself");
+    beside("oak/big.log")
+        .fails("big.log: with it, the configuration and its includes exceed the limit of 16 MiB");
 }

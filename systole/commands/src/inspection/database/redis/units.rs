@@ -5,7 +5,7 @@ use crate::inspection::{
     machine::Unit,
     rivals::{LINKS, enabled},
 };
-use cib::store::read_text;
+use cib::store::Includes;
 use ocf_agents::redis::{self, Persistence};
 use std::{collections::BTreeMap, path::Path};
 
@@ -89,7 +89,8 @@ pub(super) fn is_unrelated_redis(own: &Parameters, unit: &Unit) -> bool {
 /// Whether the unit starts a Redis Sentinel that monitors only other Redis servers, judging by their ports. `own` holds the parameters of
 /// the cluster's Redis resource.
 pub(super) fn is_unrelated_sentinel(own: &Parameters, unit: &Unit) -> bool {
-    let text = redis_config_path(unit).and_then(|it| read_text(Path::new(it)).ok());
+    let text =
+        redis_config_path(unit).and_then(|it| Includes::default().read_text(Path::new(it)).ok());
     let Some((text, ports)) = text.zip(redis_ports_of_resource(own)) else {
         return false;
     };
@@ -124,7 +125,7 @@ fn redis_ports_of_resource(own: &Parameters) -> Option<Vec<String>> {
 }
 
 fn redis_ports_in_config(config: &Path) -> Option<Vec<String>> {
-    let all = redis::directives(config, |it| read_text(it).ok())?;
+    let all = redis::directives(config)?;
     let ports = [("port", "6379"), ("tls-port", "0")].map(|(name, usual)| {
         let last = all.iter().rfind(|it| it.0.eq_ignore_ascii_case(name));
         last.map_or(usual, |it| &it.1).to_owned()
