@@ -193,7 +193,10 @@ impl Migration {
         let mut found = old.found;
         let former = takeover::Old::of(&found, old.stack);
         let mut document = document::taken_over(&old.document, &old.scripts, &mut found);
-        document::choose_takeover(&mut document, former.choice());
+        let choice = former
+            .choice()
+            .filter(|_| takeover::has_no_data(&document, now_s));
+        document::choose_takeover(&mut document, choice);
         let hosts = &old.hosts;
         let configuration = document.child_or_insert("configuration");
         let resolver = Resolver { hosts, look_up };

@@ -2,8 +2,8 @@
 
 use super::{found::Found, installation::Stack};
 use cib::Element;
-use protocol::unfenced::Choice;
-use scheduler::{NoQuorum, Options};
+use protocol::unfenced::{Choice, Stakes};
+use scheduler::{NoQuorum, Options, view::View};
 
 /// Corosync's default `token`, and what each node beyond two adds to it.
 const TOKEN_MS: (u64, u64) = (3_000, 650);
@@ -75,4 +75,11 @@ impl Old {
         };
         Some((name, ms.div_ceil(1_000)))
     }
+}
+
+/// Whether all resources are known to keep no data, as addresses are. For any others, only the owner may choose a takeover without proof.
+pub(super) fn has_no_data(document: &Element, now_s: i64) -> bool {
+    let (options, view) = (Options::of(document, now_s), View::of(document, now_s));
+    let stakes = Stakes::of(document, &options, &view);
+    stakes.with_data.is_empty() && stakes.undeclared.is_empty()
 }

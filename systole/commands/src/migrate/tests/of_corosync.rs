@@ -84,10 +84,21 @@ fn a_cluster_without_fencing_keeps_its_takeover_or_is_told_that_it_is_slower() {
     let done = pair("two_node: 1", address);
     assert_eq!(done.value("takeover-without-fencing"), Some("two-node"));
     done.passes(&["after about 8 s"]).hides(&["slower"]);
+    let disk = r#"<primitive id="a" class="ocf" provider="heartbeat" type="Filesystem"/>"#;
+    for (quorum, resources) in [
+        ("two_node: 1", APP),
+        ("two_node: 0", APP),
+        ("two_node: 1", disk),
+    ] {
+        assert_eq!(
+            pair(quorum, resources).value("takeover-without-fencing"),
+            None
+        );
+    }
     pair("two_node: 1", APP).passes(&[
         "only you know whether app",
         "slower than under Pacemaker, which takes over after about 7 s",
-        "systole fence waive",
+        "takeover-without-fencing -v two-node && systole fence waive",
     ]);
     let done = pair("two_node: 0", address);
     assert_eq!(done.value("takeover-without-fencing"), Some("majority"));
