@@ -4,7 +4,7 @@
 //! The part of the log that is not purged is also kept in memory, so reading never touches the disk.
 //! It is short, because a snapshot is taken every few hundred entries.
 //!
-//! Opening checks every page against its checksum, and the whole against `terms`.
+//! Opening checks every page against its checksum, and the whole against `terms`. A page that is read later is checked by `verified_file`.
 //!
 //! If the disk is full, writing waits until there is room: nothing unwritten is reported, and nothing fails.
 //!
@@ -16,6 +16,7 @@ mod disk;
 pub(crate) mod distrust;
 mod space;
 mod terms;
+mod verified_file;
 mod writer;
 
 use crate::{

@@ -1,6 +1,7 @@
 //! Where the log is stored: in a file, or in `sim-shell` on a simulated disk that loses or tears unsynced
 //! writes in a crash.
 
+use super::verified_file::VerifiedFile;
 use redb::{Builder, Database, DatabaseError};
 use std::{
     fmt::Debug,
@@ -103,7 +104,8 @@ fn open_file(builder: &Builder, path: &Path) -> Result<Database, DatabaseError> 
     make_private(path)?;
     let until = Instant::now() + PATIENCE;
     loop {
-        match builder.create(path) {
+        let file = File::options().read(true).write(true).open(path)?;
+        match builder.create_with_backend(VerifiedFile::new(file)) {
             Err(DatabaseError::DatabaseAlreadyOpen) if Instant::now() < until => {
                 sleep(Duration::from_millis(5));
             }
