@@ -38,8 +38,6 @@ pub enum Capability {
     CanBeCache,
     /// It keeps the data that a new copy replaces.
     SetsOldDataAside,
-    /// It puts settings of its own into a server's files, and takes them out when its service is removed.
-    ChangesServerSettings,
     /// What it notes about its copies is in attributes whose names begin like this, and do not mention its resource.
     NotesUnder(&'static [&'static str]),
     /// It also brings up the addresses in this parameter. Commas separate them, and each is written as for `ip address add`.
@@ -95,7 +93,6 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     ("systole", "check", &[AsksAsClient, WaitsWhenSilent, KeepsNoData]),
     ("systole", "notify", &[KeepsNoData]),
     // Databases and storage.
-    ("systole", "postgresql", &[ChangesServerSettings]),
     ("systole", "postgresql mariadb", &[SetsOldDataAside]),
     ("systole", "postgresql redis mariadb", &[WaitsForStandbys]),
     ("systole", "redis", &[CanBeCache]),
