@@ -31,6 +31,8 @@ mod selinux;
 mod systemd;
 mod watcher;
 
+pub use systemd::guards;
+
 use call::{Call, Failure};
 use ocf_runner::OcfCode;
 use std::{ffi::OsString, process::ExitCode};

@@ -4,11 +4,12 @@
 //! after a timeout.
 //!
 //! [`mod@unit`], [`record`], [`server`] and [`daemons`] are pure. They judge what [`manager`] hears from systemd, and what [`machine`]
-//! reads from the kernel.
+//! reads from the kernel. [`guards`] keeps everybody else from starting the units.
 
 mod bus;
 mod daemons;
 mod drop_ins;
+pub mod guards;
 mod hang;
 mod health;
 mod init_script;
@@ -104,6 +105,10 @@ impl Operation {
         let has_ended = unit.is("deactivating")
             || unit.is("failed")
             || unit.is("inactive") && self.is_resource(self.name());
+        // No stop may follow, as after a move by hand in maintenance. The unit must not keep its permit then.
+        if self.request.verb == Verb::Adopt && code == OcfCode::NotRunning {
+            drop_ins::withdraw_permit(self);
+        }
         Err(match has_ended && left.is_empty() {
             true => journal::quoted_in(Failure::new(code, text), &unit.id, since),
             false => Failure::new(code, text),
@@ -114,7 +119,8 @@ impl Operation {
         let explained =
             |failure, unit: &str| journal::quoted_in(failure, unit, self.began.elapsed());
         drop_ins::protect(self);
-        drop_ins::load(self);
+        let unit = drop_ins::load(self);
+        self.open_sockets(&unit);
         if let Err(failure) = self.manager.run(Job::Start, self.name()) {
             let unit = self.manager.look_or_guess(self.name());
             return Err(explained(failure, &unit.id));
@@ -135,6 +141,19 @@ impl Operation {
         }
         let failure = unit.failure_after_start();
         failure.map_or(Ok(()), |text| Err(explained(text.into(), &unit.id)))
+    }
+
+    /// Opens the sockets that the boot would have opened without their guards. The unit may get its connections in no other way.
+    fn open_sockets(&self, unit: &Unit) {
+        for name in unit.sockets().filter(|_| unit.is_down()) {
+            let socket = self.manager.look_or_guess(name);
+            if socket.knows_drop_in(guards::GUARD)
+                && socket.is_pulled_in
+                && let Err(failure) = self.manager.run(Job::Start, name)
+            {
+                eprintln!("{}", failure.text);
+            }
+        }
     }
 
     /// Waits until the unit is no longer starting or stopping. A unit that stops without a job has lost its main process. Its other

@@ -12,6 +12,7 @@ use crate::{
     connection_lists::HeldAddresses,
     events::{Event, Events},
     fence_devices::{self, FenceDevices},
+    guards::Guards,
     journal::{ExecGroup, Journal, Unfinished},
     machine::SimulatedAgents,
     remains::{self, Remains},
@@ -47,6 +48,7 @@ pub(crate) struct Agents {
     declared: ReportedAgents,
     observers: copies::Observers,
     units: units::UnitWatcher,
+    guards: Guards,
     servers: servers::ServerWatcher,
     tracker: tracking::Tracker,
     held: HeldAddresses,
@@ -77,6 +79,7 @@ impl Agents {
     pub(crate) fn new(
         runner: Runner,
         devices: FenceDevices,
+        guards: Guards,
         events: Events,
         life: &Life,
         paths: &Paths,
@@ -88,6 +91,7 @@ impl Agents {
             runner,
             devices,
             units: units::UnitWatcher::start(events.clone()),
+            guards,
             servers: servers::ServerWatcher::default(),
             held: HeldAddresses::default(),
             events,
@@ -162,6 +166,7 @@ impl Agents {
             }
         };
         let mut ordered = to_runner(action.clone(), mark(&self.life, exec));
+        self.guards.before(&ordered).await;
         let tracked = self.tracker.resource(&self.runner, &ordered);
         if let Some(tracked) = &tracked {
             tracked.before(&mut ordered).await;

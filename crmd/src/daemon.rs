@@ -13,6 +13,8 @@ use crate::{
     fence_devices::FenceDevices,
     fencing::Fencing,
     flight::{Flight, Tape, exchange::Exchange},
+    guard_updates,
+    guards::Guards,
     join::{self, Admissions},
     journal::{Journal, JournalError},
     link_status,
@@ -373,8 +375,12 @@ impl Start<'_> {
             change: 0,
         };
         let (published_sender, published) = watch::channel(empty);
+        let (guarding, guarded) = watch::channel(0);
+        let has_guards =
+            self.machine.agents.is_none() && guard_updates::are_needed(&self.config.paths);
+        let guarding = has_guards.then_some(guarding);
         // Bind before Raft starts, so that an address already in use is found before anything else happens.
-        let client = self.client(published, links.clone());
+        let client = self.client(published, guarded, links.clone());
         let tape = Tape::start(self.config, &self.hello);
         let mut servers = self.serve(&links, &control, &client, tape.clone())?;
         let alerts = self.alerts();
@@ -389,6 +395,7 @@ impl Start<'_> {
             agents: Agents::new(
                 self.runner(),
                 self.fence_devices(),
+                client.guards.clone(),
                 self.events.clone(),
                 self.life,
                 &self.config.paths,
@@ -439,6 +446,13 @@ impl Start<'_> {
             store.rejoin();
             let _ = self.events.send(Event::Input(Input::LogIsDistrusted));
         }
+        servers.extend(guarding.map(|done| {
+            let (own, tasks) = (
+                self.config.node.name.clone(),
+                TaskRunner::new(&self.runner()),
+            );
+            process::spawn(guard_updates::run(own, tasks, client.clone(), done))
+        }));
         let named = self.identity.named().clone();
         let calls = client.calls.clone();
         let telling = join::tell_key(named, self.members.clone(), calls);
@@ -699,11 +713,17 @@ impl Start<'_> {
         )
     }
 
-    fn client(&self, published: crate::events::Published, links: Links) -> Client {
+    fn client(
+        &self,
+        published: crate::events::Published,
+        guarded: watch::Receiver<u64>,
+        links: Links,
+    ) -> Client {
         let limit = Duration::from_millis(self.config.timing.request_timeout_ms);
         let calls = Calls::new(self.events.clone(), limit);
         Client {
             audit_trail: AuditTrail::new(calls.clone()),
+            guards: Guards::new(published.clone(), guarded),
             record: self.config.paths.recorder_dir(),
             work: self.machine.work,
             is_remote: self.identity.named().is_remote(),

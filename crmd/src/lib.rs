@@ -20,6 +20,8 @@ mod fence_devices;
 mod fencing;
 mod flight;
 mod generations;
+mod guard_updates;
+mod guards;
 mod histogram;
 mod host_probe;
 mod join;

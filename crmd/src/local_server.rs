@@ -6,6 +6,7 @@ use crate::{
     audit_trail::{AuditTrail, describe},
     calls::{Calls, ending},
     events::{Event, Published, Snapshot},
+    guards::Guards,
     machine::Work,
     threads,
 };
@@ -63,6 +64,7 @@ pub struct Client {
     pub(crate) members: Members,
     pub(crate) links: crate::links::Links,
     pub(crate) audit_trail: AuditTrail,
+    pub(crate) guards: Guards,
     /// The directory of the flight recorder.
     pub(crate) record: PathBuf,
     pub(crate) work: Work,
@@ -212,11 +214,15 @@ impl Client {
             self.audit_trail.done(&origin, STOP_REQUEST.to_owned());
         }
         let is_takeover = matches!(request, CoreRequest::TakeOver { .. });
+        let old = matches!(request, CoreRequest::Cib(_)).then(|| self.document());
         let answer = match is_takeover.then(|| self.links.rejection()).flatten() {
             Some((peer, _)) => CoreResponse::Refused(crate::rejection::of_takeover(&peer)),
             None => self.calls.call(request, limit).await?,
         };
         self.audit_trail.answered(&origin, what, &answer);
+        if let Some(old) = old {
+            self.guards.after_change_of(&old).await;
+        }
         Ok(answer)
     }
 

@@ -26,6 +26,7 @@ pub(super) fn is_managed(manager: &Manager, unit: &str) -> bool {
 }
 
 /// Tells systemd neither to restart the unit, nor to stop it at shutdown while the cluster runs. Returns whether that has changed the file.
+/// The file is also the permit that the unit's guard asks for.
 ///
 /// Units stop in the reverse of their order. If that order would form a cycle, which systemd may break by not stopping the cluster, the
 /// unit is taken out of the shutdown instead.
@@ -41,7 +42,7 @@ pub(super) fn protect(operation: &Operation) -> bool {
     if fs::read_to_string(&path).is_ok_and(|old| old == settings) {
         return false;
     }
-    // The unit runs without the file too, and the next monitor tries again.
+    // A unit without a guard runs without the file too, and the next monitor tries again.
     let written = write(&path, &settings);
     written.inspect_err(|text| eprintln!("{text}")).is_ok()
 }
@@ -72,13 +73,18 @@ pub(super) fn keep(operation: &Operation) -> Result<(), String> {
 
 pub(super) fn remove(operation: &Operation) {
     for name in DROP_INS {
-        // It may be missing. If it stays, the unit only does not restart by itself.
+        // It may be missing.
         let _ = fs::remove_file(operation.manager.file(operation.name(), name));
     }
 }
 
-/// Has systemd reload its units, unless it knows this unit's files as they are.
-pub(super) fn load(operation: &Operation) {
+pub(super) fn withdraw_permit(operation: &Operation) {
+    // A unit that the cluster has not started has none.
+    let _ = fs::remove_file(operation.manager.file(operation.name(), MANAGED));
+}
+
+/// Has systemd reload its units, unless it knows this unit's files as they are. Returns the unit as it was before.
+pub(super) fn load(operation: &Operation) -> Unit {
     let (manager, name) = (&operation.manager, operation.name());
     let unit = manager.look_or_guess(name);
     let is_current = |file: &&str| unit.knows_drop_in(file) == manager.file(name, file).exists();
@@ -88,6 +94,7 @@ pub(super) fn load(operation: &Operation) {
             eprintln!("systemd does not reload its units: {}", failure.text);
         }
     }
+    unit
 }
 
 /// As [`load`], but one process at a time, so that one reload serves all units that are found together.
@@ -105,12 +112,16 @@ pub(super) fn load_in_turn(operation: &Operation) -> Result<(), String> {
     Ok(())
 }
 
-/// Replaces a file among a unit's drop-ins. With the daemon's umask, systemd would warn of the file's mode whenever it loads the unit.
+/// Replaces a file among a unit's drop-ins in `/run`.
 pub(super) fn write(path: &Path, text: &str) -> Result<(), String> {
+    write_as(path, text, Options::unsynced(0o644))
+}
+
+/// Replaces a file among a unit's drop-ins. With the daemon's umask, systemd would warn of the file's mode whenever it loads the unit.
+pub(super) fn write_as(path: &Path, text: &str, options: Options<'_>) -> Result<(), String> {
     let inherited = umask(Mode::WGRP | Mode::WOTH);
     let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
-    let written =
-        folder.and_then(|()| file::replace(path, text.as_bytes(), Options::unsynced(0o644)));
+    let written = folder.and_then(|()| file::replace(path, text.as_bytes(), options));
     umask(inherited);
     let cannot = |error| format!("cannot write {}: {error}", path.display());
     written.map(drop).map_err(cannot)

@@ -3,7 +3,9 @@
 use super::{
     Operation, PAUSE,
     daemons::Machine as _,
-    drop_ins, hang, health,
+    drop_ins,
+    guards::GUARD,
+    hang, health,
     machine::{self, Local},
     manager::{CLUSTER, Job},
     unit::{Unit, list},
@@ -93,7 +95,12 @@ pub(super) fn in_background(work: impl FnOnce() + Send + 'static) {
 /// it has moved.
 fn triggers(operation: &Operation, unit: &Unit) -> Vec<String> {
     let mut all = unit.triggered_by.clone();
-    all.retain(|it| unit.pulled_in.contains(it) && !operation.is_resource(it));
+    let is_guarded_socket = |it: &str| {
+        it.ends_with(".socket") && operation.manager.look_or_guess(it).knows_drop_in(GUARD)
+    };
+    all.retain(|it| {
+        !operation.is_resource(it) && (unit.pulled_in.contains(it) || is_guarded_socket(it))
+    });
     all
 }
 

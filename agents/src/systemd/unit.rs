@@ -30,6 +30,10 @@ pub(super) struct Unit {
     pub(super) remains_after_exit: bool,
     /// The file from which a generator has made the unit; empty for other units.
     pub(super) source_path: String,
+    pub(super) fragment_path: String,
+    pub(super) is_enabled: bool,
+    /// Another unit starts it, as `sockets.target` starts an enabled socket.
+    pub(super) is_pulled_in: bool,
     pub(super) drop_in_paths: Vec<String>,
     /// Its files have changed since systemd has read them.
     pub(super) needs_reload: bool,
@@ -96,6 +100,13 @@ impl Unit {
     pub(super) fn grouped(&self) -> impl Iterator<Item = &String> {
         let all = self.parts.iter();
         all.filter(|it| is_service_or_target(it) && self.pulled_in.contains(it))
+    }
+
+    /// Returns the sockets that can start it.
+    pub(super) fn sockets(&self) -> impl Iterator<Item = &String> {
+        self.triggered_by
+            .iter()
+            .filter(|it| it.ends_with(".socket"))
     }
 
     /// Whether a process in the control group of this stopped unit should have ended. systemd gives up on a process when its own

@@ -63,6 +63,12 @@ impl TaskRunner {
         Ok(Outcome { kind: Some(kind) })
     }
 
+    /// Runs `systole node WORDS…` for the daemon itself, and returns its output.
+    pub(crate) async fn run(&self, words: &[&str], input: String) -> Result<String, String> {
+        let program = self.program.clone().args(words).stdin(input);
+        output_of(program.deadline(LIMIT)).await
+    }
+
     /// Keeps this node's worker running while there is a rolling maintenance, also after a reboot. The worker holds `lock_file`.
     pub(crate) async fn keep_worker(self, lock_file: PathBuf, client: Client) {
         let (mut published, log) = (client.published.clone(), Throttle::default());

@@ -16,6 +16,7 @@ mod failures;
 pub mod fence;
 mod first_start;
 mod forecast;
+mod guards;
 mod inspection;
 mod instances;
 mod interruption;

@@ -35,9 +35,21 @@ enum Work {
     ///
     /// It halts at the first failure. Without options, follows the one that is under way.
     Rolling(Rolling),
+    /// Let systemd start the cluster's units on this stopped node.
+    ///
+    /// It removes the guards, so a unit can start here although another node runs it. The guards return when the node runs again.
+    Unguard,
     /// For crmd: perform a task on this node.
     #[command(hide = true)]
     Task,
+    /// For crmd: update the guards of this machine's units.
+    #[command(hide = true)]
+    Guards {
+        /// The name of this node.
+        node: String,
+        /// The cluster's feature level.
+        level: u32,
+    },
     /// For crmd: do this node's part in a rolling maintenance.
     #[command(hide = true)]
     Worker,
@@ -70,7 +82,9 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     report::run(NAME, arguments.json, |report| match arguments.verb {
         Work::OfOne(verb) => verb.run(report),
         Work::Rolling(rolling) => rolling.run(report),
+        Work::Unguard => crate::guards::unguard(report),
         Work::Task => crate::task_process::run(),
+        Work::Guards { node, level } => crate::guards::run(&node, level),
         Work::Worker => crate::rolling::work(),
     })
 }

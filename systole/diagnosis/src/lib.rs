@@ -25,7 +25,6 @@ pub mod routes;
 mod settled_state;
 pub mod status;
 mod successors;
-pub mod triggers;
 pub mod verification;
 pub mod view;
 pub mod waiting;

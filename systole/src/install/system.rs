@@ -6,6 +6,7 @@ use super::{
     tree::cannot,
 };
 use client::{Failure, exit};
+use ocf_agents::guards;
 use std::{
     collections::BTreeSet,
     fs,
@@ -69,7 +70,7 @@ fn restore_labels(files: &[PathBuf], is_dry: bool, outcome: &mut Outcome) -> Res
     )
 }
 
-/// Undoes [`set_up`], except for users and directories, which may own and hold data.
+/// Undoes [`set_up`], except for users and directories, which may own and hold data. It also gives the guarded units back.
 pub(super) fn take_down(is_dry: bool, outcome: &mut Outcome) -> Result<(), Failure> {
     if is_running() {
         let text =
@@ -79,6 +80,14 @@ pub(super) fn take_down(is_dry: bool, outcome: &mut Outcome) -> Result<(), Failu
     // Without systemd, it was never enabled.
     if let Err(failure) = run(&["systemctl", "--quiet", "disable", UNIT], is_dry, outcome) {
         outcome.say(failure.text);
+    }
+    if is_dry {
+        for unit in guards::guarded_units() {
+            outcome.say(format_args!("remove the guard of {unit}"));
+        }
+    } else {
+        let given_back = guards::give_all_back(&mut |line| outcome.say(line));
+        given_back.map_err(|text| Failure::new(exit::ERROR, text))?;
     }
     for (link, target) in contents::links_of_tmpfiles() {
         match fs::read_link(link).is_ok_and(|to| to == Path::new(target)) {

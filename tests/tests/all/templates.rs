@@ -312,12 +312,11 @@ fn a_unit_on_hosts_with_systemd() {
     add("--unit shop").ends(
         0,
         &[
-            "On beta: systemd starts shop",
+            "a second server with shop.service.",
             "and gamma in b:",
             "web runs on",
         ],
     );
-    hosts.on("beta", "systemctl disable shop");
     for node in NODES {
         hosts.on(node, "rm /etc/shop/b");
     }

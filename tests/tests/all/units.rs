@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
 mod daemons;
+mod guards;
 
 use std::{
     fs,
@@ -349,13 +350,13 @@ impl Units {
         );
     }
 
-    fn the_other_socket_is_named(&self) {
+    fn the_other_socket_gets_a_guard_too(&self) {
         let add = "systole service add app --agent systemd:app --yes --hold 0 --force";
-        for command in [add, "systole compare", "systole status"] {
-            let said = self.0.sh(NODES[0], command).text;
-            assert!(said.contains("other.socket is active"), "{command}: {said}");
-            assert!(!said.contains("app.socket"), "{command}: {said}");
-        }
+        let said = self.0.sh(NODES[0], add).text;
+        tests::assert_has(&said, "other.socket");
+        let stop = "systole service stop app --yes --hold 0";
+        self.0.on(NODES[0], stop);
+        eventually("it is closed", || !self.is_active(NODES[0], "other.socket"));
     }
 
     /// systemd orders the end of every socket after that of the cluster.
@@ -426,7 +427,7 @@ fn a_stop_means_stopped() {
     hosts.form_cluster("units");
     let units = Units(hosts);
     units.a_stop_closes_the_socket_that_the_unit_needs();
-    units.the_other_socket_is_named();
+    units.the_other_socket_gets_a_guard_too();
     units.a_shutdown_does_not_wait_for_the_socket();
     units.a_crash_counts_while_a_child_lingers();
     units.a_template_gets_nobody_fenced();
@@ -792,30 +793,30 @@ fn only_the_packaged_instances_that_rival_a_resource_are_named() {
              printf \"data_directory='/srv/$name'\\nport=${{it#*:}}\\n\" >{clusters}/$name/postgresql.conf
          done; systemctl enable redis-server postgresql"
     ));
-    let resource = |kind: &str, parameters: &[(&str, &str)]| {
-        let pairs = parameters.iter().map(|(name, value)| {
-            format!(r#"<nvpair id="{kind}-{name}" name="{name}" value="{value}"/>"#)
-        });
-        let pairs = Vec::from_iter(pairs).concat();
-        format!(
-            r#"<primitive id="{kind}" class="ocf" provider="systole" type="{kind}"><instance_attributes id="{kind}-p">{pairs}</instance_attributes><meta_attributes id="{kind}-m"><nvpair id="{kind}-managed" name="is-managed" value="false"/></meta_attributes></primitive>"#
-        )
-    };
     let config = format!("{clusters}/two/postgresql.conf");
-    units.0.configure(
-        &(resource("redis", &[("config", "/etc/shop.conf")])
-            + &resource("postgresql", &[("pgdata", "/srv/two"), ("config", &config)])),
-    );
-    let compare = || units.0.sh(NODES[0], "systole compare").text;
-    let told = compare();
-    for unrelated in ["disable redis", "disable postgresql", "-one"] {
-        assert!(!told.contains(unrelated), "{told}");
-    }
-    tests::assert_has(&told, &format!("{clusters}/two/start.conf"));
+    let guarded = |agent: &str| {
+        let add = format!("systole service add db --agent ocf:systole:{agent} --dry-run --force");
+        let told = units.0.sh(NODES[0], &add).text;
+        tests::assert_has(&told, "Checked on");
+        let units = told
+            .lines()
+            .find_map(|it| it.split_once("a second server with "));
+        units.map_or("", |it| it.1).to_owned()
+    };
+    let agents = [
+        "redis config=/etc/shop.conf",
+        &format!("postgresql pgdata=/srv/two config={config}"),
+    ];
+    let instance = |name| format!("postgresql@{version}-{name}.service");
+    assert_eq!(agents.map(guarded), ["", &format!("{}.", instance("two"))]);
     units.everywhere(&format!(
         "printf '\\nport 6380' >>/etc/packaged.conf; echo port=5442 >>{clusters}/one/postgresql.conf"
     ));
-    let told = compare();
-    tests::assert_has(&told, "systemctl disable redis-server");
-    tests::assert_has(&told, &format!("{clusters}/one/start.conf"));
+    assert_eq!(
+        agents.map(guarded),
+        [
+            "redis-server.service.",
+            &format!("{}, {}.", instance("one"), instance("two"))
+        ]
+    );
 }

@@ -2,11 +2,11 @@
 
 use super::{
     Failure,
-    init::{Init, Place, host_addresses, obstacles},
+    init::{Init, Place, obstacles},
     join::Join,
     pacemaker,
 };
-use crate::{migrate, report::Report};
+use crate::{inspection::machine::host_addresses, migrate, report::Report};
 use cib::Element;
 use client::unit::UNIT;
 use std::{

@@ -5,9 +5,8 @@ use super::{
     Failure,
     membership::{self, Wanted},
 };
-use crate::report::Report;
+use crate::{inspection::machine::host_addresses, report::Report};
 use clap::Args;
-use nix::ifaddrs::getifaddrs;
 use serde_json::json;
 use std::{
     net::IpAddr,
@@ -348,7 +347,8 @@ pub(super) fn forget_everything(
     ];
     let identity = identity.map(|file| paths.identity_dir.join(file));
     all.extend(identity.into_iter().filter(|p| p.exists()));
-    put_aside(&all, paths, report)
+    put_aside(&all, paths, report)?;
+    Ok(crate::guards::give_back(paths, report)?)
 }
 
 /// Deletes crmd's journal, which it keeps until the host reboots. It is useless in another cluster, where terms start
@@ -356,15 +356,6 @@ pub(super) fn forget_everything(
 fn forget_what_ran(paths: &Paths) {
     // The file does not exist if no daemon has run since boot.
     let _ = std::fs::remove_file(paths.run_dir.join("crmd.journal"));
-}
-
-pub(super) fn host_addresses() -> Result<Vec<IpAddr>, Failure> {
-    let of = |interface: nix::ifaddrs::InterfaceAddress| {
-        let storage = interface.address?;
-        let v4 = storage.as_sockaddr_in().map(|a| IpAddr::from(a.ip()));
-        v4.or_else(|| storage.as_sockaddr_in6().map(|a| IpAddr::from(a.ip())))
-    };
-    Ok(getifaddrs()?.filter_map(of).collect())
 }
 
 pub(super) fn first_address() -> Result<IpAddr, Failure> {

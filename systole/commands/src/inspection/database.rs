@@ -46,13 +46,8 @@ pub(crate) trait Database {
     /// The units that may start such a server on this node, besides those in `ocf_runner::KnownProgram`.
     fn units(&self, need: &Need) -> Vec<String>;
 
-    /// Whether a unit is known to start another server, with its own port and data.
-    fn is_unrelated(&self, need: &Need, paths: &Paths, unit: &Unit) -> bool;
-
-    /// The command that keeps a packaged unit from starting at boot, if `systemctl disable` does not.
-    fn keep_from_starting(&self, _unit: &str) -> Option<String> {
-        None
-    }
+    /// Whether a unit starts a server with the resource's configuration, port or data, or manages that server. `None`: that is not known.
+    fn is_same_server(&self, need: &Need, unit: &Unit) -> Option<bool>;
 
     /// Judges the server's own settings: which of them lose acknowledged writes, or keep replicas from following?
     fn risky_settings(&self, need: &Need, paths: &Paths) -> Result<Vec<Remark>, String>;

@@ -1,10 +1,9 @@
 //! Lists what resources need on this node, and the state in which each thing is found.
 
 use super::{
-    boot::{self, Owner},
     durability,
     machine::{self, Unit},
-    need::{FILES, Need, PROGRAMS, paths},
+    need::{FILES, Need, PROGRAMS},
     rivals, switch_over,
 };
 use crate::{
@@ -15,9 +14,8 @@ use crate::{
 };
 use cib::Element;
 use client::{agents, time};
-use diagnosis::triggers;
+use ocf_agents::guards::{Forecast, Guards};
 use ocf_runner::{Agent, Runner};
-use scheduler::view::View;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,6 +28,12 @@ use std::{
 pub(crate) struct Inventory {
     pub(super) items: Vec<Item>,
     pub(super) remarks: BTreeSet<Remark>,
+    /// The units of new resources that only the cluster will be able to start.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) guarded: BTreeSet<String>,
+    /// The aliases of those units that the node will restore.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) aliases: BTreeSet<String>,
     /// What the node has for a new database.
     #[serde(flatten)]
     pub(super) data: NodeData,
@@ -99,7 +103,7 @@ impl Inventory {
             what,
             next,
         }));
-        taker.triggers(document);
+        taker.guards(document, node, &|_| true);
         taker.finish()
     }
 
@@ -108,6 +112,7 @@ impl Inventory {
         let needs = Need::all(document, node);
         let mut taker = Taker::new(&needs);
         let mut data = NodeData::default();
+        taker.guards(document, node, &|id| new.find_id(id).is_some());
         for need in needs.iter().filter(|need| new.find_id(&need.id).is_some()) {
             taker.resource(need);
             let resource = NewResource {
@@ -131,8 +136,9 @@ impl Inventory {
                 taker.validate(need, document, node);
             }
         }
-        taker.triggers(document);
         Self {
+            guarded: std::mem::take(&mut taker.forecast.guarded),
+            aliases: std::mem::take(&mut taker.forecast.aliases),
             data,
             ..taker.finish()
         }
@@ -174,6 +180,8 @@ pub(crate) struct Taker {
     packaged: BTreeMap<PathBuf, BTreeSet<String>>,
     items: BTreeMap<(Kind, String), Item>,
     remarks: BTreeSet<Remark>,
+    /// What the guards will do to the units of the resources in question.
+    forecast: Forecast,
 }
 
 impl Taker {
@@ -187,6 +195,7 @@ impl Taker {
             packaged: BTreeMap::new(),
             items: BTreeMap::new(),
             remarks: BTreeSet::new(),
+            forecast: Forecast::default(),
         }
     }
 
@@ -256,9 +265,6 @@ impl Taker {
                 self.parameter(need, &name, &path, false);
             }
         }
-        for (name, unit) in self.rivals(need) {
-            self.warn_if_started_at_boot(&name, &unit, Owner::Package);
-        }
         if let Some(database) = need.database() {
             database.add_to_inventory(need, self);
         }
@@ -276,13 +282,8 @@ impl Taker {
     }
 
     fn defaults(&mut self, need: &Need) -> BTreeMap<String, PathBuf> {
-        let known = self.defaults.entry(need.agent.clone()).or_insert_with(|| {
-            let parameters = config::metadata(&need.agent)
-                .into_iter()
-                .flat_map(|m| m.parameters);
-            paths(parameters.filter_map(|p| Some((p.name, p.default?))))
-        });
-        known.clone()
+        let known = self.defaults.entry(need.agent.clone());
+        known.or_insert_with(|| need.default_paths()).clone()
     }
 
     fn unit(&mut self, need: &Need, name: &str) {
@@ -292,7 +293,6 @@ impl Taker {
         let Some(unit) = unit else {
             return;
         };
-        self.warn_if_started_at_boot(name, &unit, Owner::Cluster);
         self.in_package(need, &unit.file());
         if let Some(program) = unit.program() {
             self.path(need, Kind::Program, program, true);
@@ -412,53 +412,39 @@ impl Taker {
         Unit::of(&self.runner.config().systemctl, unit)
     }
 
-    /// Returns the systemd units from distribution packages that conflict with an OCF resource, because they would start the same server or
-    /// use its port or its data.
-    fn rivals(&mut self, need: &Need) -> Vec<(String, Unit)> {
-        if !need.agent.starts_with("ocf:") {
-            return Vec::new();
+    /// Whether only the cluster will be able to start a unit.
+    pub(crate) fn will_guard(&self, unit: &str) -> bool {
+        self.forecast.guarded.contains(unit)
+    }
+
+    /// Notes what the guards do for the resources that `is_meant` accepts, and warns of the enabled units that get none.
+    fn guards(&mut self, document: &Element, node: &str, is_meant: &dyn Fn(&str) -> bool) {
+        let packaged = |resource: &_| rivals::packaged(&self.runner, resource);
+        if let Some(own) = Guards::of(&self.runner, &packaged) {
+            self.forecast = own.forecast(
+                (document, node, time::now_s()),
+                is_meant,
+                machine::installs_guards(),
+            );
         }
-        let mut units = self.units(rivals::of(need));
-        if let Some(database) = need.database() {
-            let paths = self.all_paths(need);
-            units.retain(|(_, unit)| !database.is_unrelated(need, &paths, unit));
-        }
-        units
-    }
-
-    /// Those of these units that exist, without the aliases of earlier ones.
-    fn units(&self, names: Vec<String>) -> Vec<(String, Unit)> {
-        let (names, mut files) = (names.into_iter(), BTreeSet::new());
-        let units = names.filter_map(|name| self.ask_systemd(&name).map(|unit| (name, unit)));
-        units
-            .filter(|(_, unit)| files.insert((unit.file(), unit.id().to_owned())))
-            .collect()
-    }
-
-    fn warn_if_started_at_boot(&mut self, name: &str, unit: &Unit, owner: Owner) {
-        let found = boot::autostart_warnings(name, unit, owner, &|it| self.ask_systemd(it));
-        self.remarks.extend(found);
-    }
-
-    /// Names what else can start the units that have been noted.
-    fn triggers(&mut self, document: &Element) {
-        let is_noted = |unit: &str| self.items.contains_key(&(Kind::Unit, unit.to_owned()));
-        let found = triggers::find(&self.runner, &View::of(document, time::now_s()));
-        let found = found.into_iter().filter(|it| is_noted(&it.unit));
-        self.remarks.extend(found.map(|it| Remark {
+        self.remarks.extend(self.forecast.enabled_without_guard.iter().map(|name| Remark {
             fails: false,
-            what: it.what,
-            next: it.next,
+            what: format!("systemd starts {name} at every boot, even if the cluster runs the same server elsewhere"),
+            next: format!("unless that is another server: systemctl disable {name}"),
         }));
     }
 
     fn not_running(&mut self, need: &Need) {
-        let own = need.agent.strip_prefix("systemd:");
-        let units = match own {
-            Some(name) => self.units(vec![name.to_owned()]),
-            None => self.rivals(need),
+        let units = match need.agent.strip_prefix("systemd:") {
+            Some(name) => Vec::from_iter(self.ask_systemd(name)),
+            None => Vec::from_iter(
+                rivals::of(&self.runner, need)
+                    .into_iter()
+                    .filter_map(|it| it.unit),
+            ),
         };
-        for (name, _) in units.iter().filter(|(_, unit)| unit.is_active()) {
+        for unit in units.iter().filter(|it| it.is_active()) {
+            let name = unit.id().trim_end_matches(".service");
             self.remarks.insert(Remark {
                 fails: false,
                 what: format!(
@@ -609,6 +595,7 @@ fn source(disk: &Element) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::inspection::need::paths;
     use ocf_agents::postgresql;
 
     /// What a node needs for the example of the mail store, with this device.

@@ -1,14 +1,18 @@
 //! Reads the state of files, units and packages on this machine. Changes nothing.
 
 use crate::ocf::compare::digest;
+use ocf_agents::guards::{self, GUARD};
+use ocf_runner::systemd;
 use std::{
     collections::BTreeMap,
     fs,
     io::{self, Read as _},
+    net::IpAddr,
     os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
     process::{Command, Output, Stdio},
 };
+use transport::config::{self, Config, Paths};
 
 /// Larger files are compared by their size.
 const LARGE_BYTES: u64 = 4 << 20;
@@ -190,22 +194,41 @@ pub(crate) fn unit_of(pid: i32) -> Option<String> {
     names.find(|it| it.ends_with(".service")).map(str::to_owned)
 }
 
+/// The addresses of all interfaces.
+pub(crate) fn host_addresses() -> io::Result<Vec<IpAddr>> {
+    let of = |interface: nix::ifaddrs::InterfaceAddress| {
+        let storage = interface.address?;
+        let v4 = storage.as_sockaddr_in().map(|a| IpAddr::from(a.ip()));
+        v4.or_else(|| storage.as_sockaddr_in6().map(|a| IpAddr::from(a.ip())))
+    };
+    Ok(nix::ifaddrs::getifaddrs()?.filter_map(of).collect())
+}
+
+/// Whether the daemon of this node installs guards. The format of the node's data follows the feature level.
+pub(super) fn installs_guards() -> bool {
+    Config::load(&config::path(None)).is_ok_and(|Config { paths, .. }| {
+        owns_units(&paths)
+            && transport::format::check(&paths.state_dir).is_ok_and(|it| it >= guards::LEVEL)
+    })
+}
+
+/// Whether this node may change the machine's units. The node of a lab shares the machine's `/etc`. It sees no systemd, or has another run directory, as a second node has too.
+pub(crate) fn owns_units(paths: &Paths) -> bool {
+    let systemd_dir = ocf_runner::Config::default().systemd_dir;
+    paths.run_dir == Paths::default().run_dir && systemd::runtime_units(&systemd_dir).is_dir()
+}
+
 /// What systemd knows about a unit.
 pub(crate) struct Unit(String);
 
 impl Unit {
     /// Returns `None` if the unit does not exist or is masked, or systemd is not running.
     pub(super) fn of(systemctl: &Path, name: &str) -> Option<Self> {
-        let wanted = "--property=LoadState,ActiveState,UnitFileState,FragmentPath,DropInPaths,ExecStart,MainPID,Restart,Id,ConsistsOf,\
-                      Environment,SourcePath,TriggeredBy,Wants,Requires,WantedBy,RequiredBy,UpheldBy";
+        let wanted = "--property=LoadState,ActiveState,FragmentPath,DropInPaths,ExecStart,MainPID,Restart,Id,ConsistsOf,Environment";
         let unit = Self(output(
             Command::new(systemctl).args(["show", wanted, "--", name]),
         ));
         (unit.property("LoadState") == "loaded").then_some(unit)
-    }
-
-    pub(super) fn is_enabled(&self) -> bool {
-        self.property("UnitFileState") == "enabled"
     }
 
     pub(super) fn is_active(&self) -> bool {
@@ -227,21 +250,7 @@ impl Unit {
         self.property("Id")
     }
 
-    /// Whether a drop-in of the unit has a `ConditionPathExists=` whose path ends with `file`. The drop-ins are read from disk, because
-    /// `systemctl show` cannot print conditions.
-    pub(super) fn has_path_exists_condition(&self, file: &str) -> bool {
-        let is_it = |line: &str| {
-            line.starts_with("ConditionPathExists=/") && line.trim_end().ends_with(file)
-        };
-        let mut drop_ins = self.property("DropInPaths").split_whitespace();
-        drop_ins.any(|path| text(Path::new(path)).is_ok_and(|it| it.lines().any(is_it)))
-    }
-
-    pub(super) fn is_init_script(&self) -> bool {
-        self.property("SourcePath").contains("/init.d/")
-    }
-
-    /// Returns the unit names in a list property such as `Wants`. systemctl puts a name that contains a backslash in quotation marks and
+    /// Returns the unit names in a list property such as `ConsistsOf`. systemctl puts a name that contains a backslash in quotation marks and
     /// doubles the backslash; both are undone here.
     pub(super) fn names(&self, property: &str) -> Vec<String> {
         let names = self.property(property).split_whitespace();
@@ -252,10 +261,10 @@ impl Unit {
         self.property("FragmentPath").into()
     }
 
-    /// A digest of its file and its drop-ins, except those in `/run`: the cluster adds one where the unit runs.
+    /// A digest of its file and its drop-ins, except its guard and those in `/run`: the cluster adds one where the unit runs.
     pub(super) fn state(&self) -> String {
         let drop_ins = self.property("DropInPaths").split_whitespace();
-        let drop_ins = drop_ins.filter(|path| !path.starts_with("/run/"));
+        let drop_ins = drop_ins.filter(|path| !path.starts_with("/run/") && !path.ends_with(GUARD));
         let files = [self.file()].into_iter().chain(drop_ins.map(PathBuf::from));
         files.filter_map(|file| content(&file)).collect()
     }

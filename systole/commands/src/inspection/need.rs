@@ -8,7 +8,7 @@ use crate::{
 };
 use cib::Element;
 use client::time;
-use ocf_agents::postgresql::as_owner;
+use ocf_agents::{guards, postgresql::as_owner};
 use ocf_runner::Action;
 use scheduler::{
     Reading,
@@ -33,6 +33,18 @@ pub(crate) struct Need {
     /// Those of the parameters that are paths.
     pub(crate) paths: BTreeMap<String, PathBuf>,
     pub(crate) is_promotable: bool,
+}
+
+impl From<&guards::Resource> for Need {
+    fn from(resource: &guards::Resource) -> Self {
+        Self {
+            id: resource.id.clone(),
+            agent: resource.agent.clone(),
+            parameters: resource.parameters.clone(),
+            paths: paths(resource.parameters.clone()),
+            is_promotable: resource.spread == guards::Spread::Promotable,
+        }
+    }
 }
 
 impl Need {
@@ -84,6 +96,14 @@ impl Need {
 
     pub(crate) fn parameter(&self, name: &str) -> Option<&str> {
         self.parameters.get(name).map(String::as_str)
+    }
+
+    /// The paths that its agent uses unless it is given others.
+    pub(super) fn default_paths(&self) -> BTreeMap<String, PathBuf> {
+        let parameters = config::metadata(&self.agent)
+            .into_iter()
+            .flat_map(|it| it.parameters);
+        paths(parameters.filter_map(|it| Some((it.name, it.default?))))
     }
 
     /// The database that its agent runs, if that is one for which the commands have a description.

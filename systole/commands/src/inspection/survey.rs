@@ -20,7 +20,7 @@ use client::{
 use proto::tasks::task::Kind;
 use protocol::request::{PRIVATE, Request, Response};
 use scheduler::view::View;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const AGENT: &str = "ocf:systole:compare";
 
@@ -31,6 +31,8 @@ pub(crate) struct Survey {
     pub(crate) findings: Vec<Finding>,
     /// Why no node was asked, if this user may not ask them.
     pub(crate) denial: Option<Failure>,
+    /// What the nodes will do to the units of a new service, in sentences.
+    pub(crate) notes_on_units: Vec<String>,
     /// How a new service takes over what the nodes have.
     pub(crate) adoption: Option<Adoption>,
 }
@@ -49,6 +51,7 @@ pub(crate) fn ask(source: &mut Source, new: Option<&Element>) -> Result<Survey, 
                 "to check them, run this as root",
             )],
             denial: Some(denial),
+            notes_on_units: Vec::new(),
             adoption: None,
         }),
         survey => survey,
@@ -92,11 +95,26 @@ fn of_all_nodes(source: &mut Source, new: Option<&Element>) -> Result<Survey, Fa
         None => findings::unchecked(&n.name, n.online),
     }));
     Ok(Survey {
+        notes_on_units: notes_on_units(&answers),
         nodes: answers.into_keys().collect(),
         findings,
         denial: None,
         adoption,
     })
+}
+
+fn notes_on_units(answers: &BTreeMap<String, Inventory>) -> Vec<String> {
+    let all = |names: fn(&Inventory) -> &BTreeSet<String>| {
+        let names = BTreeSet::from_iter(answers.values().flat_map(names).map(String::as_str));
+        (!names.is_empty()).then(|| Vec::from_iter(names).join(", "))
+    };
+    let guarded = all(|it| &it.guarded).map(|units| {
+        format!("While the cluster manages the service, no boot, package or 'systemctl start' can start a second server with {units}.")
+    });
+    let aliases = all(|it| &it.aliases).map(|names| {
+        format!("The cluster restores what 'systemctl disable' has removed: the alias {names}.")
+    });
+    guarded.into_iter().chain(aliases).collect()
 }
 
 /// Adds what speaks against a new database with the data that the nodes have, and returns how the database takes that data over.

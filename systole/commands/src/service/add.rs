@@ -302,6 +302,7 @@ fn check_nodes(
         if !survey.nodes.is_empty() {
             report.line(&format!("Checked on {}{verdict}.", survey.nodes.join(", ")));
         }
+        survey.notes_on_units.iter().for_each(|it| report.line(it));
         findings.extend(survey.findings);
         (denial, adoption) = (survey.denial, survey.adoption);
     }

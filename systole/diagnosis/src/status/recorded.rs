@@ -1,7 +1,7 @@
 //! What the status takes from the history and from files. Reading them may hang with a disk.
 
 use super::{FailedStart, Problem, boot, failed_starts, problems::problem, quorum_device};
-use crate::{drill::record, history, triggers};
+use crate::{drill::record, history};
 use client::daemon::Daemon;
 use protocol::record::Record;
 use scheduler::view::View;
@@ -12,7 +12,7 @@ pub(super) struct Recorded {
     /// Configuration changes made before something failed.
     pub(super) revisions: Vec<Record>,
     pub(super) failed_starts: Vec<FailedStart>,
-    /// On failed drills, on a key that others can read, on a quorum device, on a unit that will not start at boot, and on what can start a unit unasked.
+    /// On failed drills, on a key that others can read, on a quorum device, and on a unit that will not start at boot.
     pub(super) notes: Vec<Problem>,
 }
 
@@ -37,15 +37,7 @@ impl Recorded {
                 format!("replace the key on all nodes, and run: {next}"),
             )
         }));
-        let node = &daemon.config().node.name;
-        notes.extend(boot::note(node));
-        let triggers = triggers::find(&client::agents::runner(), view);
-        notes.extend(triggers.into_iter().map(|it| {
-            problem(
-                format!("On {node}, {}.", it.what),
-                format!("{}; to look at all nodes: systole compare", it.next),
-            )
-        }));
+        notes.extend(boot::note(&daemon.config().node.name));
         Self {
             revisions: history::before_failures(&mut daemon, view),
             failed_starts: match is_limited {

@@ -54,12 +54,6 @@ fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
     assert_has(&cluster.refused(&add, 78), "has no 'masterauth'");
     cluster.run(&format!("sed -i '$d' {config}"));
 
-    let wants = "/etc/systemd/system/multi-user.target.wants";
-    cluster.on(
-        "beta",
-        &format!("mount -t tmpfs own /etc/systemd && install -D /dev/null {wants}/valkey-sentinel.service"),
-    );
-
     let servers = |site: &tests::cluster::Cluster| {
         NODES.map(|it| site.on(it, "redis-cli info server | grep run_id"))
     };
@@ -73,7 +67,6 @@ fn running_servers_are_taken_over_once_no_sentinel_manages_them() {
     let redis = Redis(Site::add(cluster, &options));
     let site = &redis.0;
     assert_has(&site.added, "The primary that runs on gamma is taken over");
-    assert_has(&site.added, "systemctl disable --now valkey-sentinel");
     WAIT.until("the replicas count", || {
         site.status(first).matches("standby, synchronous").count() == 2
     });

@@ -8,6 +8,7 @@ use crate::{
         inventory::{Kind, Remark, Taker},
         machine::Unit,
         need::Need,
+        rivals,
     },
     ocf::compare::installed,
 };
@@ -55,9 +56,8 @@ impl Database for Mariadb {
         Vec::new()
     }
 
-    /// A resource with an option file of its own is given no units to compare with.
-    fn is_unrelated(&self, _: &Need, _: &Paths, _: &Unit) -> bool {
-        false
+    fn is_same_server(&self, need: &Need, _: &Unit) -> Option<bool> {
+        rivals::has_usual_configuration(need).then_some(true)
     }
 
     /// The agent overrides every option with which commits could be lost.

@@ -48,16 +48,13 @@ impl Database for Postgresql {
         units::candidates(need.parameter("pgctl"))
     }
 
-    fn is_unrelated(&self, need: &Need, paths: &Paths, unit: &Unit) -> bool {
+    fn is_same_server(&self, need: &Need, unit: &Unit) -> Option<bool> {
+        let mut paths = need.default_paths();
+        paths.extend(need.paths.clone());
         let setting = |pg_ctl: &Path, data: &Path, config: Option<&PathBuf>, name: &str| {
             need.look(|| settings::read(pg_ctl, data, config, name).ok())
         };
-        units::is_unrelated(paths, need.parameter("pgport"), unit, &setting)
-    }
-
-    fn keep_from_starting(&self, unit: &str) -> Option<String> {
-        let file = units::start_conf_path(unit)?;
-        Some(format!("echo manual >{file}; systemctl daemon-reload"))
+        units::is_same_server(&paths, need.parameter("pgport"), unit, &setting)
     }
 
     fn risky_settings(&self, need: &Need, paths: &Paths) -> Result<Vec<Remark>, String> {

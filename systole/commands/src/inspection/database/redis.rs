@@ -20,7 +20,11 @@ use cib::Element;
 use diagnosis::verification::data_loss;
 use ocf_agents::redis::{self, Persistence, Running};
 use protocol::copies::Report;
-use std::path::{Path, PathBuf};
+use std::{
+    net::IpAddr,
+    path::{Path, PathBuf},
+};
+use transport::{config::Config, members::List};
 
 pub(super) struct Redis;
 
@@ -33,30 +37,19 @@ impl Database for Redis {
         matches!(config::agent_parts(agent), ("ocf", _, "redis"))
     }
 
-    /// A Sentinel is reported even if it is stopped, because it starts again at the next boot and would interfere with the cluster's
-    /// failovers. That is only a warning, because the Sentinel may be meant for another Redis.
-    fn add_to_inventory(&self, need: &Need, taker: &mut Taker) {
-        if !need.is_promotable {
-            return;
-        }
-        for name in units::enabled_sentinel_units(Path::new(rivals::LINKS)) {
-            let unit = taker.ask_systemd(&name);
-            if unit.is_some_and(|it| units::is_unrelated_sentinel(&need.parameters, &it)) {
-                continue;
-            }
-            taker.remark(warning(
-                format!("systemd starts {name} at every boot, and a Sentinel that manages {} would undo what the cluster does", need.id),
-                format!("systemctl disable --now {name}"),
-            ));
-        }
-    }
-
     fn units(&self, need: &Need) -> Vec<String> {
-        units::candidates(need.parameter("config"))
+        let mut units = units::candidates(need.parameter("config"));
+        if need.is_promotable {
+            units.extend(units::sentinels(Path::new(rivals::LINKS)));
+        }
+        units
     }
 
-    fn is_unrelated(&self, need: &Need, _: &Paths, unit: &Unit) -> bool {
-        units::is_unrelated_redis(&need.parameters, unit)
+    fn is_same_server(&self, need: &Need, unit: &Unit) -> Option<bool> {
+        match units::is_sentinel(unit.id().trim_end_matches(".service")) {
+            true => units::watches(&need.parameters, unit, &addresses_of_nodes()),
+            false => units::is_same_server(&need.parameters, unit),
+        }
     }
 
     fn risky_settings(&self, need: &Need, _: &Paths) -> Result<Vec<Remark>, String> {
@@ -142,6 +135,20 @@ impl Database for Redis {
     }
 }
 
+/// Returns the addresses of this machine, and those at which the members know each other.
+fn addresses_of_nodes() -> Vec<IpAddr> {
+    let members = Config::load(&transport::config::path(None))
+        .ok()
+        .and_then(|it| List::saved(&it).ok());
+    let of_members = members
+        .into_iter()
+        .flat_map(|it| it.members.into_values())
+        .flat_map(|it| it.addresses);
+    of_members
+        .chain(machine::host_addresses().unwrap_or_default())
+        .collect()
+}
+
 fn adoption_of(servers: &[(&str, &Server)]) -> Adoption {
     let nodes = |is_primary| {
         let meant = servers.iter().filter(|(_, it)| it.is_primary == is_primary);
@@ -213,7 +220,7 @@ fn obstacles_to_adoption(taker: &Taker, running: &Running) -> Vec<(String, Strin
             "it is not known whether a Sentinel manages Redis: {why}"
         )),
     };
-    let next = "stop and disable every Sentinel, also on other machines; Redis goes on serving";
+    let next = "stop every Sentinel, and disable those on machines outside the cluster; Redis goes on serving";
     let sentinel = sentinel.map(|what| (what, next.to_owned()));
     let config = running.other_config.as_ref().map(|file| {
         let what = format!(
@@ -233,10 +240,10 @@ fn obstacles_to_adoption(taker: &Taker, running: &Running) -> Vec<(String, Strin
         let next = "correct that both in the file and with CONFIG SET";
         (format!("Redis is running, but {why}"), next.to_owned())
     });
-    // A primary that systemd starts again after a crash may have lost writes, and its replicas would copy that.
+    // A primary that systemd starts again after a crash may have lost writes, and its replicas would copy that. A guard prevents it.
     let unit = machine::unit_of(running.pid).filter(|name| {
         let is_its_server = |unit: &Unit| unit.restarts(running.pid);
-        taker.ask_systemd(name).as_ref().is_some_and(is_its_server)
+        !taker.will_guard(name) && taker.ask_systemd(name).as_ref().is_some_and(is_its_server)
     });
     let unit = unit.map(|name| {
         let next = format!(

@@ -17,7 +17,7 @@ impl Debian {
         // A lab has no systemd.
         let commands = commands
             .replace(
-                "systemctl disable --now postgresql",
+                "systemctl stop postgresql",
                 &format!("pg_ctlcluster {version} main stop"),
             )
             .replace("/15/", &format!("/{version}/"));

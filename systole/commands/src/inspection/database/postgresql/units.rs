@@ -1,5 +1,5 @@
 //! Names the units with which packages start PostgreSQL, and decides whether one conflicts with a cluster resource. A unit conflicts if
-//! its server is the resource's own, or uses the same port or data. A server whose configuration cannot be read counts as conflicting.
+//! its server is the resource's own, or uses the same port or data.
 
 use crate::inspection::{machine::Unit, rivals};
 use std::{
@@ -21,53 +21,51 @@ pub(super) fn candidates(pg_ctl: Option<&str>) -> Vec<String> {
     let version = pg_ctl.and_then(|it| it.strip_prefix("/usr/pgsql-")?.split('/').next());
     let mut found = Vec::from_iter(version.map(|it| format!("postgresql-{it}")));
     found.extend(debian_postgresql_units());
-    found.extend(rivals::enabled(Path::new(rivals::LINKS), |it| {
+    found.extend(rivals::enabled_or_guarded(Path::new(rivals::LINKS), |it| {
         let version = it.strip_prefix("postgresql-");
         version.is_some_and(|it| it.parse::<u8>().is_ok())
     }));
     found
 }
 
-/// Whether the unit is known not to start a PostgreSQL with the same port or data directory as the cluster's resource. `own` holds those
-/// parameters of the resource that are paths, such as `pgdata`.
-pub(super) fn is_unrelated(
+/// Whether the unit starts a PostgreSQL with the same port or data directory as the cluster's resource; `None` if a setting cannot be read.
+/// `own` holds those parameters of the resource that are paths, such as `pgdata`.
+pub(super) fn is_same_server(
     own: &BTreeMap<String, PathBuf>,
     own_port: Option<&str>,
     unit: &Unit,
     setting: Setting<'_>,
-) -> bool {
+) -> Option<bool> {
     // Debian's postgresql.service runs /bin/true and only groups the units of the instances. Each of those units is checked separately.
     if unit.program().is_some_and(|it| it.ends_with("true")) {
-        return true;
+        return Some(false);
     }
-    let is_apart = || {
-        let (pg_ctl, folder) = match parse_postgresql_version_and_name(unit.id()) {
-            Some((version, name)) => (
-                PathBuf::from(format!("/usr/lib/postgresql/{version}/bin/pg_ctl")),
-                Path::new(DEBIAN_POSTGRESQL_CONFIG_DIR)
-                    .join(version)
-                    .join(name),
-            ),
-            None => (
-                unit.program()?.with_file_name("pg_ctl"),
-                unit.variable("PGDATA")?.into(),
-            ),
-        };
-        let theirs = |name| setting(&pg_ctl, &folder, None, name);
-        let (data, config) = (own.get("pgdata")?, own.get("config"));
-        let is_own = |it: &Path| resolved(it) == resolved(data);
-        if is_own(&folder) || is_own(Path::new(&theirs("data_directory")?)) {
-            return Some(false);
-        }
-        // A replica that has not yet copied the database has no data directory, so the folder of the configuration file is used instead.
-        let start = config.and_then(|it| it.parent()).filter(|_| !data.exists());
-        let own_pg_ctl = own.get("pgctl").unwrap_or(&pg_ctl);
-        let port = own_port.map(str::to_owned);
-        let port = port.or_else(|| setting(own_pg_ctl, start.unwrap_or(data), config, "port"));
-        let their_port = unit.variable("PGPORT").map(str::to_owned);
-        Some(port != Some(their_port.or_else(|| theirs("port"))?))
+    let (pg_ctl, folder) = match parse_postgresql_version_and_name(unit.id()) {
+        Some((version, name)) => (
+            PathBuf::from(format!("/usr/lib/postgresql/{version}/bin/pg_ctl")),
+            Path::new(DEBIAN_POSTGRESQL_CONFIG_DIR)
+                .join(version)
+                .join(name),
+        ),
+        None => (
+            unit.program()?.with_file_name("pg_ctl"),
+            unit.variable("PGDATA")?.into(),
+        ),
     };
-    is_apart() == Some(true)
+    let theirs = |name| setting(&pg_ctl, &folder, None, name);
+    let (data, config) = (own.get("pgdata")?, own.get("config"));
+    let is_own = |it: &Path| resolved(it) == resolved(data);
+    let has_own_config = config.is_some_and(|it| *it == folder.join("postgresql.conf"));
+    if has_own_config || is_own(&folder) || is_own(Path::new(&theirs("data_directory")?)) {
+        return Some(true);
+    }
+    // A replica that has not yet copied the database has no data directory, so the folder of the configuration file is used instead.
+    let start = config.and_then(|it| it.parent()).filter(|_| !data.exists());
+    let own_pg_ctl = own.get("pgctl").unwrap_or(&pg_ctl);
+    let port = own_port.map(str::to_owned);
+    let port = port.or_else(|| setting(own_pg_ctl, start.unwrap_or(data), config, "port"));
+    let their_port = unit.variable("PGPORT").map(str::to_owned);
+    Some(port == Some(their_port.or_else(|| theirs("port"))?))
 }
 
 fn resolved(path: &Path) -> PathBuf {
@@ -91,15 +89,6 @@ fn debian_postgresql_units() -> Vec<String> {
         }
     }
     units
-}
-
-/// Returns the path of the `start.conf` that decides whether Debian starts this unit's PostgreSQL instance at boot. Returns `None` unless
-/// the unit is named `postgresql@VERSION-NAME`.
-pub(super) fn start_conf_path(unit: &str) -> Option<String> {
-    let (version, name) = parse_postgresql_version_and_name(unit)?;
-    Some(format!(
-        "{DEBIAN_POSTGRESQL_CONFIG_DIR}/{version}/{name}/start.conf"
-    ))
 }
 
 fn parse_postgresql_version_and_name(unit: &str) -> Option<(&str, &str)> {
@@ -129,23 +118,23 @@ mod tests {
             Some(if name == "port" { port } else { data }.to_owned())
         };
         let own = BTreeMap::from([("pgdata".to_owned(), "/srv/shop".into())]);
-        for (unit, is_other) in [
-            ("Id=postgresql@15-main.service", true),
-            ("Id=postgresql@15-shop.service", false),
-            ("Id=postgresql@17-main.service", false),
-            ("Id=postgresql@17-unreadable.service", false),
-            ("ExecStart={ path=/bin/true }", true),
+        for (unit, is_same) in [
+            ("Id=postgresql@15-main.service", Some(false)),
+            ("Id=postgresql@15-shop.service", Some(true)),
+            ("Id=postgresql@17-main.service", Some(true)),
+            ("Id=postgresql@17-unreadable.service", None),
+            ("ExecStart={ path=/bin/true }", Some(false)),
             (
                 "ExecStart={ path=/bin/postgres }\nEnvironment=PGDATA=/var/lib/pgsql",
-                true,
+                Some(false),
             ),
             (
                 "ExecStart={ path=/bin/postgres }\nEnvironment=PGDATA=/srv/shop",
-                false,
+                Some(true),
             ),
         ] {
-            let found = is_unrelated(&own, None, &Unit::described(unit), &setting);
-            assert_eq!(found, is_other, "{unit}");
+            let found = is_same_server(&own, None, &Unit::described(unit), &setting);
+            assert_eq!(found, is_same, "{unit}");
         }
     }
 }

@@ -1,20 +1,24 @@
 //! Names the units with which packages start Redis or a Sentinel, and decides whether one conflicts with a cluster resource. A unit conflicts
-//! if its server is the resource's own, or uses the same port or data. A server whose configuration cannot be read counts as conflicting.
+//! if its server is the resource's own, or uses the same port or data.
 
 use crate::inspection::{
     machine::Unit,
-    rivals::{LINKS, enabled},
+    rivals::{LINKS, enabled_or_guarded},
 };
 use cib::store::Includes;
 use ocf_agents::redis::{self, Persistence};
-use std::{collections::BTreeMap, path::Path};
+use std::{collections::BTreeMap, net::IpAddr, path::Path};
 
 type Parameters = BTreeMap<String, String>;
 
 /// Returns the units that may start a Redis on this node. Some may have nothing to do with the cluster.
 pub(super) fn candidates(config: Option<&str>) -> Vec<String> {
     let mut found = named_after(config);
-    found.extend(enabled(Path::new(LINKS), |it| {
+    // Debian has an instance for each file with such a name.
+    let instance =
+        config.and_then(|it| it.strip_prefix("/etc/redis/redis-")?.strip_suffix(".conf"));
+    found.extend(instance.map(|it| format!("redis-server@{it}")));
+    found.extend(enabled_or_guarded(Path::new(LINKS), |it| {
         let name = it.split('@').next().unwrap_or(it);
         ["redis", "valkey"].contains(&name.trim_end_matches("-server"))
     }));
@@ -40,14 +44,18 @@ fn named_after(config: Option<&str>) -> Vec<String> {
     servers.flat_map(units).collect()
 }
 
-/// Returns the names of the enabled Redis Sentinel units. The names vary: `redis-sentinel`, `valkey-sentinel`, `redis6-sentinel`, an
+/// Returns the names of the units that may start a Sentinel. The names vary: `redis-sentinel`, `valkey-sentinel`, `redis6-sentinel`, an
 /// instance such as `redis-sentinel@shop`, or just `sentinel`. `folder` is the directory in which `systemctl enable` creates its links.
-pub(super) fn enabled_sentinel_units(folder: &Path) -> Vec<String> {
-    enabled(folder, is_redis_sentinel_unit)
+pub(super) fn sentinels(folder: &Path) -> Vec<String> {
+    let mut found = enabled_or_guarded(folder, is_sentinel);
+    found.extend(["redis-sentinel", "valkey-sentinel"].map(str::to_owned));
+    found.sort();
+    found.dedup();
+    found
 }
 
 /// Whether the unit's name is that of a Redis or Valkey Sentinel. The word "sentinel" is not enough, because unrelated products use it too.
-fn is_redis_sentinel_unit(unit: &str) -> bool {
+pub(super) fn is_sentinel(unit: &str) -> bool {
     let is_of_redis = ["redis", "valkey"].iter().any(|it| unit.contains(it));
     let mut words = unit.split(['-', '_', '@']);
     is_of_redis && unit.contains("sentinel")
@@ -55,45 +63,41 @@ fn is_redis_sentinel_unit(unit: &str) -> bool {
         || unit.starts_with("sentinel@")
 }
 
-/// Whether the unit starts a Redis that shares no configuration file, port or data file with the resource whose parameters are `own`.
-pub(super) fn is_unrelated_redis(own: &Parameters, unit: &Unit) -> bool {
-    let is_apart = || {
-        let arguments = unit.arguments();
-        // These command-line options override Redis's configuration file, so with any of them the file does not prove that the unit is
-        // unrelated.
-        let overrides = ["--port", "--tls-port", "--dir", "--dbfilename", "--include"];
-        if arguments.iter().any(|it| overrides.contains(it)) {
-            return None;
-        }
-        let config = redis_config_path(unit)?;
-        let other = [("config", config), ("rundir", "/")];
-        let other = Parameters::from(other.map(|(name, it)| (name.to_owned(), it.to_owned())));
-        let (ours, theirs) = (Persistence::of(own).ok()?, Persistence::of(&other).ok()?);
-        // `files` lists the RDB snapshot first and then the append-only files, which Redis writes only if it has a log.
-        let written = |it: &Persistence, has_log| if has_log { it.files.len() } else { 1 };
-        let own_files = || ours.files.iter().take(written(&ours, ours.is_logged));
-        let mut files = theirs
-            .files
-            .iter()
-            .take(written(&theirs, theirs.is_logged_by_file));
-        let shares_data = files.any(|it| own_files().any(|own| own == it));
-        let ports = redis_ports_of_resource(own)?;
-        let shares_port = redis_ports_in_config(&theirs.config)?
-            .iter()
-            .any(|it| ports.contains(it));
-        Some(ours.config != theirs.config && !shares_data && !shares_port)
-    };
-    is_apart() == Some(true)
+/// Whether the unit starts a Redis that shares a configuration file, a port or a data file with the resource whose parameters are `own`;
+/// `None` if that is not known.
+pub(super) fn is_same_server(own: &Parameters, unit: &Unit) -> Option<bool> {
+    let arguments = unit.arguments();
+    // These command-line options override Redis's configuration file, so with any of them the file proves nothing.
+    let overrides = ["--port", "--tls-port", "--dir", "--dbfilename", "--include"];
+    if arguments.iter().any(|it| overrides.contains(it)) {
+        return None;
+    }
+    let config = redis_config_path(unit)?;
+    let other = [("config", config), ("rundir", "/")];
+    let other = Parameters::from(other.map(|(name, it)| (name.to_owned(), it.to_owned())));
+    let (ours, theirs) = (Persistence::of(own).ok()?, Persistence::of(&other).ok()?);
+    // `files` lists the RDB snapshot first and then the append-only files, which Redis writes only if it has a log.
+    let written = |it: &Persistence, has_log| if has_log { it.files.len() } else { 1 };
+    let own_files = || ours.files.iter().take(written(&ours, ours.is_logged));
+    let mut files = theirs
+        .files
+        .iter()
+        .take(written(&theirs, theirs.is_logged_by_file));
+    let shares_data = files.any(|it| own_files().any(|own| own == it));
+    let ports = redis_ports_of_resource(own)?;
+    let shares_port = redis_ports_in_config(&theirs.config)?
+        .iter()
+        .any(|it| ports.contains(it));
+    Some(ours.config == theirs.config || shares_data || shares_port)
 }
 
-/// Whether the unit starts a Redis Sentinel that monitors only other Redis servers, judging by their ports. `own` holds the parameters of
-/// the cluster's Redis resource.
-pub(super) fn is_unrelated_sentinel(own: &Parameters, unit: &Unit) -> bool {
-    let text =
-        redis_config_path(unit).and_then(|it| Includes::default().read_text(Path::new(it)).ok());
-    let Some((text, ports)) = text.zip(redis_ports_of_resource(own)) else {
-        return false;
-    };
+/// Whether the unit starts a Sentinel that monitors the resource whose parameters are `own`, at one of the addresses of the `nodes`. That is
+/// not known if the Sentinel has the resource's port only with other addresses or with host names.
+pub(super) fn watches(own: &Parameters, unit: &Unit, nodes: &[IpAddr]) -> Option<bool> {
+    let text = Includes::default()
+        .read_text(Path::new(redis_config_path(unit)?))
+        .ok()?;
+    let ports = redis_ports_of_resource(own)?;
     let watched = text
         .lines()
         .filter_map(|line| match *Vec::from_iter(line.split_whitespace()) {
@@ -101,14 +105,22 @@ pub(super) fn is_unrelated_sentinel(own: &Parameters, unit: &Unit) -> bool {
                 "sentinel",
                 "monitor" | "known-replica" | "known-slave",
                 _,
-                _,
+                host,
                 port,
                 ..,
-            ] => Some(port.to_owned()),
+            ] => Some((host, port)),
             _ => None,
         });
-    let watched = Vec::from_iter(watched);
-    !watched.is_empty() && !watched.iter().any(|it| ports.contains(it))
+    let (with_own_port, others): (Vec<_>, Vec<_>) =
+        watched.partition(|(_, port)| ports.iter().any(|it| it == port));
+    let is_node = |host: &str| host.parse().is_ok_and(|it| nodes.contains(&it));
+    match with_own_port.is_empty() {
+        true => (!others.is_empty()).then_some(false),
+        false => with_own_port
+            .iter()
+            .any(|(host, _)| is_node(host))
+            .then_some(true),
+    }
 }
 
 fn redis_config_path(unit: &Unit) -> Option<&str> {
@@ -148,7 +160,7 @@ mod tests {
         let unit = Unit::described(&format!(
             "ExecStart={{ path=/bin/redis ; argv[]=/bin/redis {theirs} --daemonize no ; pid=0 }}"
         ));
-        assert!(!is_unrelated_redis(&own, &unit), "its file cannot be read");
+        assert_eq!(is_same_server(&own, &unit), None, "its file cannot be read");
         for (text, is_other) in [
             ("dir /var/lib/redis", true),
             ("dir /srv/shop\ndbfilename other.rdb", true),
@@ -157,11 +169,16 @@ mod tests {
             ("port 0\ntls-port 6380", false),
         ] {
             fs::write(&theirs, text).unwrap();
-            assert_eq!(is_unrelated_redis(&own, &unit), is_other, "{text}");
+            assert_eq!(is_same_server(&own, &unit), Some(!is_other), "{text}");
         }
-        for (port, is_other) in [(6379, true), (6380, false)] {
-            fs::write(&theirs, format!("sentinel monitor a 192.0.2.1 {port} 2")).unwrap();
-            assert_eq!(is_unrelated_sentinel(&own, &unit), is_other);
+        let nodes = ["192.0.2.1".parse().unwrap()];
+        for (server, expected) in [
+            ("192.0.2.1 6379", Some(false)),
+            ("192.0.2.1 6380", Some(true)),
+            ("192.0.2.9 6380", None),
+        ] {
+            fs::write(&theirs, format!("sentinel monitor a {server} 2")).unwrap();
+            assert_eq!(watches(&own, &unit, &nodes), expected, "{server}");
         }
     }
 
@@ -185,7 +202,7 @@ mod tests {
             fs::write(wants.join(format!("{unit}.service")), "").unwrap();
         }
         fs::write(folder.path().join("valkey-sentinel@disabled.service"), "").unwrap();
-        assert_eq!(enabled_sentinel_units(folder.path()), enabled);
+        assert_eq!(sentinels(folder.path()), enabled);
     }
 
     #[test]
