@@ -25,7 +25,6 @@ pub(crate) struct Instance {
     pub(crate) name: &'static str,
     pub(crate) address: &'static str,
     pub(crate) port: u16,
-    pub(crate) pid_file: &'static str,
     /// The folder of its data. Its configuration is that path with `.conf`.
     pub(crate) folder: &'static str,
 }
@@ -36,7 +35,6 @@ impl Instance {
         name: SERVICE,
         address: ADDRESS,
         port: PORT,
-        pid_file: PID_FILE,
         folder: "/run/node/redis",
     };
 
@@ -81,8 +79,7 @@ pub(crate) struct Redis<'a> {
     turn: AtomicUsize,
 }
 
-struct Session<'a> {
-    redis: &'a Redis<'a>,
+struct Session {
     socket: BufReader<TcpStream>,
 }
 
@@ -156,7 +153,7 @@ impl<'a> Redis<'a> {
         Ok(info.concat().contains("role:master"))
     }
 
-    fn session(&self) -> io::Result<Session<'_>> {
+    fn session(&self) -> io::Result<Session> {
         if self.manner != Manner::ThroughSentinel {
             return self.session_at(self.instance.address, self.instance.port);
         }
@@ -168,7 +165,7 @@ impl<'a> Redis<'a> {
         self.session_at(told.first().map_or("", String::as_str), PORT)
     }
 
-    fn session_at(&self, address: &str, port: u16) -> io::Result<Session<'_>> {
+    fn session_at(&self, address: &str, port: u16) -> io::Result<Session> {
         let address = SocketAddr::new(address.parse().map_err(io::Error::other)?, port);
         let socket = TcpStream::connect_timeout(&address, CONNECT_LIMIT)?;
         let is_patient = self.manner == Manner::Careful;
@@ -178,7 +175,6 @@ impl<'a> Redis<'a> {
             CONNECT_LIMIT
         }))?;
         Ok(Session {
-            redis: self,
             socket: BufReader::new(socket),
         })
     }
@@ -214,13 +210,13 @@ impl Database for Redis<'_> {
     }
 }
 
-impl Connection for Session<'_> {
+impl Connection for Session {
     fn write(&mut self, number: u64) -> io::Result<bool> {
         self.ask(&format!("sadd written {number}")).map(|_| true)
     }
 }
 
-impl Session<'_> {
+impl Session {
     /// Sends a command, and returns the values of its answer.
     fn ask(&mut self, command: &str) -> io::Result<Vec<String>> {
         let line = format!("{command}\r\n");

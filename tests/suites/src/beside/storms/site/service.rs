@@ -81,18 +81,12 @@ impl Service {
     }
 
     pub(super) fn redis(&self) -> Option<Instance> {
-        let Self {
-            name,
-            address,
-            pid_file,
-            ..
-        } = *self;
+        let Self { name, address, .. } = *self;
         match self.kind {
             Kind::Redis { port, folder } => Some(Instance {
                 name,
                 address,
                 port,
-                pid_file,
                 folder,
             }),
             _ => None,
