@@ -366,7 +366,7 @@ options! {
     ALLOW_MIGRATE = "allow-migrate", Boolean, "": "Whether it may be migrated live";
     ALLOW_UNHEALTHY_NODES = "allow-unhealthy-nodes", Boolean, "false": "Whether it may run on nodes that are not healthy";
     CRITICAL = "critical", Boolean, "true": "Whether it may influence where the resources that it is colocated with run";
-    FAILURE_TIMEOUT = "failure-timeout", Duration, "0": "How long until a failure expires; 0: never";
+    FAILURE_TIMEOUT = "failure-timeout", Duration, "0": "How long until a failure expires; 0: never. For a service without a primary, the default is 2min";
     IS_MANAGED = "is-managed", Boolean, "true": "Whether the cluster may start and stop it";
     MAINTENANCE = "maintenance", Boolean, "false": "Whether the cluster leaves it alone completely";
     MIGRATION_THRESHOLD = "migration-threshold", Limit, "INFINITY": "How many failures ban it from a node";
@@ -375,6 +375,7 @@ options! {
     PRIORITY = "priority", Score, "0": "If not all resources can run, those with the highest priority do";
     REQUIRES = "requires", OneOf(&["nothing", "quorum", "fencing", "unfencing"]), "": "What is required before it starts: nothing, quorum, fencing or unfencing";
     RESOURCE_STICKINESS = "resource-stickiness", Score, "": "How strongly it prefers to stay on its current node";
+    RETRY_COPIES = "retry-copies", Boolean, "false": "Whether the failure-timeout also applies to a promotable service of your own agents, which may then promote old data";
     TARGET_ROLE = "target-role", OneOf(&["Stopped", "Started", "Unpromoted", "Promoted", "Slave", "Master"]), "Started": "The role it should have: Stopped, Started, Unpromoted or Promoted";
     REMOTE_NODE = "remote-node", Text, "": "The name of the guest node that this resource is";
     REMOTE_ADDR = "remote-addr", Text, "": "The address at which the guest is invited (default: the name of the node)";

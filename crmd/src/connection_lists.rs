@@ -43,7 +43,14 @@ impl HeldAddresses {
             return;
         };
         let value = |name: &str| action.parameters.get(name).map(|it| it.trim());
-        let is_on = value(switch).and_then(cib::value::boolean) == Some(true);
+        let by_default = format!(
+            "CRM_meta_{}",
+            scheduler::RESETS_BY_DEFAULT.replace('-', "_")
+        );
+        let is_on = value(switch)
+            .or(value(&by_default))
+            .and_then(cib::value::boolean)
+            == Some(true);
         let address = agent.capabilities().find_map(|it| match it {
             Capability::HasAddress(parameter) => value(parameter)?.parse().ok(),
             _ => None,

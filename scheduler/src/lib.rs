@@ -36,12 +36,13 @@ pub use plan::{
     report::{Planned, PlannedAction},
     waits::{Stage, Ties, Waits, Work},
 };
+pub use read::services::{OF_ANY_AGENTS, RESETS_BY_DEFAULT, may_reset_connections};
 pub use read::status::{HAS_HEARTBEAT, PROBES_WAIT, is_in_membership};
 pub use run::{Causes, Run, RunOptions, run, run_with};
 pub use simulate::{Executed, Failing, Step, count_failure, simulate, simulate_with, updated};
 pub use value::{
     digest,
-    names::{SERVICE, base_name},
+    names::{SERVICE, TEMPLATE, base_name},
     options::{NoQuorum, Options, STALL_TOLERANCE_MS},
 };
 pub use view::Reading;

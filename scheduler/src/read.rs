@@ -10,4 +10,5 @@ pub(crate) mod nodes;
 pub(crate) mod order_constraints;
 pub(crate) mod resources;
 pub(crate) mod retries;
+pub(crate) mod services;
 pub(crate) mod status;

@@ -92,6 +92,10 @@ impl Settings {
             number.map_err(|expected| format!("{name}: {expected}"))
         };
         let optional = |name| parameter(name).map(|_| time(name, 0)).transpose();
+        let unless_never = |name, usual_s| {
+            let is_wanted = parameter(name) != Some("never");
+            is_wanted.then(|| time(name, usual_s)).transpose()
+        };
         Ok(Self {
             probe: probe(&parameter)?,
             timeout: time(TIMEOUT, 2)?,
@@ -99,11 +103,11 @@ impl Settings {
             successes: count(SUCCESSES, 1)?,
             grace: time(GRACE, 10)?,
             is_reversed: parameter(REVERSE).and_then(cib::value::boolean) == Some(true),
-            retry_after: optional(RETRY_AFTER)?,
+            retry_after: unless_never(RETRY_AFTER, 30)?,
             every: optional(EVERY)?,
             hold_off: optional(HOLD_OFF)?.unwrap_or_default(),
             calm_interval: optional(ATTEMPT_INTERVAL_WHILE_HEALTHY)?,
-            kill_after: optional(KILL_HUNG_SERVER_AFTER)?,
+            kill_after: unless_never(KILL_HUNG_SERVER_AFTER, 10)?,
         })
     }
 

@@ -191,7 +191,10 @@ fn unpack_common(c: &mut Cluster, ix: RscIx, xml: &Element, copy: bool) {
         r.class = xml.attr("class").unwrap_or("").into();
         r.provider = xml.attr("provider").map(Into::into);
         r.agent = agent;
-        let meta = read_meta(c, ix, xml);
+        let mut meta = read_meta(c, ix, xml);
+        if c.rscs[ix].parent.is_none() {
+            super::services::complete(xml, &mut meta);
+        }
         c.rscs[ix].meta = Arc::new(meta);
         c.rscs[ix].ops = Arc::new(read_ops(c, xml));
         let mut utilization = BTreeMap::new();
@@ -330,7 +333,7 @@ fn read_settings(c: &mut Cluster, ix: RscIx) {
         threshold if threshold < 0 => INFINITY,
         threshold => threshold,
     };
-    let expires_ms = resource::FAILURE_TIMEOUT.ms(&meta);
+    let expires_ms = super::services::failure_timeout_ms(&meta);
     r.failure_timeout_ms = i64::try_from(expires_ms).unwrap_or(i64::MAX);
     r.restart_type = match text("restart-type") {
         Some("restart") => RestartType::Restart,

@@ -8,6 +8,9 @@ pub(crate) const MOVE: &str = "cli-prefer-";
 /// The meta attribute that names the service for which a template has made a resource.
 pub const SERVICE: &str = "systole-service";
 
+/// The meta attribute that names that template.
+pub const TEMPLATE: &str = "systole-template";
+
 /// Compares two names in natural order: `node2` before `node10`.
 pub(crate) fn compare(a: &str, b: &str) -> Ordering {
     let (a, b) = (a.as_bytes(), b.as_bytes());

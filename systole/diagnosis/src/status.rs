@@ -817,7 +817,7 @@ impl Answer {
         notes.extend(checks::note(cib));
         notes.extend(converted::note(cib));
         notes.extend(split_address::notes(view));
-        notes.extend(connections::notes(cib, view));
+        notes.extend(connections::notes(view));
         notes.extend(routes::notes(&routed, view, now_s));
         notes.extend(by_hand::notes(cib, view));
         notes.extend(Claim::find(cib).map(|claim| of_drill(&claim, now_s)));

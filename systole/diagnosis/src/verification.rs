@@ -7,5 +7,4 @@ pub mod mistakes;
 pub(crate) mod retries;
 mod wrappers;
 
-/// The meta attribute that names the template from which a service was made.
-pub const TEMPLATE: &str = "systole-template";
+pub use scheduler::TEMPLATE;

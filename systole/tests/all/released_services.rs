@@ -177,7 +177,7 @@ fn for_clients(place: &Place) -> Vec<&'static str> {
 }
 
 #[test]
-fn the_command_that_status_names_gives_a_released_service_what_a_new_one_has_for_its_clients() {
+fn one_command_gives_a_released_service_what_a_new_one_has_for_its_clients() {
     let command = "service set new --reset-connections";
     for (words, expected) in [
         ("address --address 192.0.2.100 --address", &["resets"][..]),
@@ -190,11 +190,8 @@ fn the_command_that_status_names_gives_a_released_service_what_a_new_one_has_for
         ("--hetzner --clone", &[]),
     ] {
         let ((old, request), new) = (released("4e8fc1dc", words), cluster());
-        let is_named = || old.run("status", &[]).out.contains(command);
-        assert_eq!(is_named(), !expected.is_empty(), "{words}");
         let code = old.run(&format!("{command} --force"), &[]).code;
         assert_eq!(code, Some(if expected.is_empty() { 64 } else { 0 }));
-        assert!(!is_named(), "{words}");
         old.expect_no_change(&request, 0, "new is unchanged");
         new.expect(&request, 0, "");
         assert_eq!([for_clients(&old), for_clients(&new)], [expected; 2]);

@@ -293,7 +293,7 @@ fn a_promotable_service_of_any_agent_is_not_retried() {
 fn a_retried_promotable_service_is_warned_of_and_can_be_added_again() {
     let place = with_agents();
     let as_before = format!("{ADD_STORE} --meta failure-timeout=30s");
-    place.expect(&as_before, 0, "store can lose its data");
+    place.expect(&as_before, 0, "failure-timeout of store is ignored");
     place.expect_no_change(ADD_STORE, 0, "store is unchanged");
     place.expect_no_change(&as_before, 0, "store is unchanged");
 

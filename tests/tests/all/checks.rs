@@ -166,7 +166,7 @@ fn a_check_that_fails_everywhere_leaves_the_server_up() {
         return;
     };
     site.0
-        .run("crm_resource -r web-check -d retry_after && crm_resource --wait");
+        .run("crm_resource -r web-check -p retry_after -v never && crm_resource --wait");
     site.0.run("touch /run/lab/down");
     let status = site.wait_for_status("new starts on alpha, beta have not helped");
     assert_has(&status, "HTTP status 503");

@@ -195,6 +195,18 @@ pub(super) fn failures(seen: &mut Seen) {
             0: web_stop_0 alpha > web_start_0 alpha > web_monitor_10000 alpha
             10min: web_clear_failcount_0 alpha, web_monitor_10000 alpha
         "#]]);
+    let marks = r#"SET<meta_attributes id="s"><nvpair id="s1" name="systole-template" value="agents"/>
+        <nvpair id="s2" name="promotable" value="true"/><nvpair id="s3" name="failure-timeout" value="10min"/></meta_attributes>"#;
+    let copy = WATCHED.replace("SET", marks);
+    let of_copy = Small {
+        status: &elsewhere,
+        ..with(&copy)
+    };
+    seen.plans(resource::RETRY_COPIES, &["false", "true"], of_copy)
+        .are(expect![[r#"
+            false: web_stop_0 alpha > web_start_0 alpha > web_monitor_10000 alpha
+            true: web_clear_failcount_0 alpha, web_monitor_10000 alpha
+        "#]]);
     let monitor = r#"<op id="m" name="monitor" interval="10s" SET/>"#;
     let web = format!(
         r#"<primitive id="web" DUMMY><operations>{monitor}</operations></primitive>{POWER}"#

@@ -57,7 +57,7 @@ pub(super) struct Set {
     /// No longer run it after, with or apart from this service or resource. Can be repeated.
     #[arg(long, value_name = "SERVICE")]
     independent_of: Vec<String>,
-    /// Have its addresses tell their clients when they move, as those of a new service do. Nothing is restarted.
+    /// Give its addresses all that those of a new service do for their clients in a move. Nothing is restarted.
     #[arg(long)]
     reset_connections: bool,
     /// Have it prefer the node to which Hetzner routes its address, as a new service does. Nothing is restarted or switched.

@@ -1,14 +1,15 @@
-//! Finds services whose failed copies are started again although nobody knows that to be safe.
+//! Finds services whose `failure-timeout` is ignored, because nobody knows whether their failed copies can safely start again.
 
 use super::{TEMPLATE, advice::problem};
-use cib::{Element, options::resource::FAILURE_TIMEOUT, schema::Problem};
-use scheduler::Reading;
+use cib::{
+    Element,
+    options::resource::{FAILURE_TIMEOUT, RETRY_COPIES},
+    schema::Problem,
+};
+use scheduler::{OF_ANY_AGENTS, Reading};
 use std::collections::BTreeSet;
 
-/// The template that knows nothing about its agents.
-const OF_ANY_AGENTS: &str = "agents";
-
-/// Returns a risk for each resource that gives such a service a `failure-timeout`.
+/// Returns a problem for each resource that gives such a service a `failure-timeout`.
 pub(super) fn find(document: &Element, now_s: i64) -> Vec<Problem> {
     let resources = document
         .child("configuration")
@@ -30,9 +31,9 @@ pub(super) fn find(document: &Element, now_s: i64) -> Vec<Problem> {
         let primitives = service.descendants().filter(|e| e.name() == "primitive");
         for id in primitives.filter_map(Element::id) {
             let expires = promotable.contains(id)
-                && reading
-                    .values(id, None)
-                    .is_some_and(|values| FAILURE_TIMEOUT.ms(&values.meta) >= 1_000);
+                && reading.values(id, None).is_some_and(|values| {
+                    FAILURE_TIMEOUT.ms(&values.meta) >= 1_000 && !RETRY_COPIES.is_on(&values.meta)
+                });
             let risk = expires.then(|| retried(service, id));
             found.extend(risk.filter(|risk| !found.contains(risk)));
         }
@@ -49,10 +50,11 @@ fn retried(service: &Element, primitive: &str) -> Problem {
     let setters = around.filter(|e| meta(e, option).is_some());
     let setter = setters.last().unwrap_or(service);
     let text = format!(
-        "{name} can lose its data: after its {option}, a copy that has failed is started again, and its agent may let it be promoted with old data"
+        "the {option} of {name} is ignored, because its agent may let a copy that has failed be promoted with old data"
     );
     let remedy = format!(
-        "leave such a copy stopped until you have looked at it: systole service set {} --meta {option}=0",
+        "if the agent knows which copies are current, add --meta {}=true; otherwise: systole service set {} --meta {option}=0",
+        RETRY_COPIES.name,
         setter.id().unwrap_or_default()
     );
     problem(setter, text, remedy)
@@ -102,6 +104,11 @@ mod tests {
         assert_eq!(named("", &never, EXPIRING), ["one"]);
         assert_eq!(named(EXPIRING, &never, ""), [""; 0]);
         assert_eq!(named("", SERVICE, ""), [""; 0]);
+        assert_eq!(named(EXPIRING, SERVICE, "retry-copies=true"), ["db"]);
+        assert_eq!(
+            named(EXPIRING, &format!("{SERVICE} retry-copies=true"), ""),
+            [""; 0]
+        );
     }
 
     #[test]

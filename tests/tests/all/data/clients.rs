@@ -87,3 +87,21 @@ fn clients_of_redis_follow_a_move_and_a_loss_of_power() {
     redis.wait_for_replicas(2);
     site.assert_waiting_client_notices(6379, || site.switch_off(&[site.primary()]));
 }
+
+#[test]
+#[ignore = "slow: needs a lab"]
+fn an_address_without_its_parameters_looks_after_its_clients_too() {
+    let Some(redis) = Redis::up("an address of an old release", SNAPSHOTS, "") else {
+        return;
+    };
+    let site = &redis.0;
+    for name in ["reset_connections", "correct_udp_source"] {
+        let delete = format!("crm_resource -r db-address -d {name} && crm_resource --wait");
+        site.cluster.run(&delete);
+    }
+    site.assert_waiting_client_notices(6379, || _ = site.said_during_move("sleep 1"));
+    let tables = site.cluster.on(site.primary(), "nft list tables");
+    assert!(tables.contains(&format!("systole-{ADDRESS}")), "{tables}");
+    redis.wait_for_replicas(2);
+    site.assert_waiting_client_notices(6379, || site.switch_off(&[site.primary()]));
+}
