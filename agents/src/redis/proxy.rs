@@ -11,6 +11,7 @@ use super::{
     barrier::{self, Access, Awaited},
     bind::Route,
     instance::Instance,
+    rules::standing::SILENT_S,
 };
 use crate::{
     call::Call,
@@ -57,7 +58,7 @@ const TICK: Duration = Duration::from_millis(50);
 /// How long a demotion waits for the answers that are on their way.
 const DRAINING: Duration = Duration::from_millis(300);
 /// A replica that has kept an answer waiting for so long is overdue.
-const OVERDUE_MS: u64 = 3_000;
+const OVERDUE_MS: u64 = SILENT_S * 1_000;
 /// The barrier has so long to get a new connection to the server.
 const LASTING_MS: u64 = 1_000;
 

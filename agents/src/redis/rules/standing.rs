@@ -9,8 +9,9 @@ use protocol::copies::{Report, State};
 use replication::{Nodes, asynchronous};
 use std::collections::BTreeMap;
 
-/// A replica that lacks writes and has confirmed nothing for longer than this does not follow.
-const SILENT_S: u64 = 3;
+/// A replica that lacks writes and has confirmed nothing for longer than this does not follow. A shorter time would let a brief fault of
+/// the network cost the service its spare.
+pub(crate) const SILENT_S: u64 = 5;
 
 /// What the primary knows of another node's copy.
 #[derive(Clone, Debug, Default)]
