@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cib::options::{Setting, cluster};
+use cib::{
+    agents::Agent,
+    options::{Setting, cluster},
+};
 
 use crate::{
     act::remote,
@@ -12,6 +15,7 @@ use crate::{
         graph::{Action, ActionKind, Graph, ResourceRef, Synapse},
         replicas,
     },
+    read::services,
     value::names::base_name,
 };
 
@@ -564,6 +568,10 @@ fn collection_meta(c: &Cluster, rsc: RscIx, out: &mut BTreeMap<String, String>) 
                     out.insert("CRM_meta_clone".to_owned(), number.to_owned());
                 }
                 remote::meta(c, ix, out);
+                let agent = Agent::new(r.provider.as_deref(), &r.agent);
+                for (name, value) in services::told_to_agent(agent, &r.meta) {
+                    out.insert(meta_name(name), value.clone());
+                }
             }
             Kind::Clone => {
                 let s = &r.clone;

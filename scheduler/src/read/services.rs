@@ -44,6 +44,23 @@ pub(super) fn complete(top: &Element, meta: &mut Meta) {
     }
 }
 
+/// Returns the meta attributes from which the agent of an address takes its defaults.
+pub(crate) fn told_to_agent<'m>(
+    agent: Agent<'_>,
+    meta: &'m Meta,
+) -> impl Iterator<Item = (&'m String, &'m String)> {
+    let is_meant = meta.contains_key(SERVICE) && can_reset(agent);
+    let names = [SERVICE, RESETS_BY_DEFAULT]
+        .into_iter()
+        .filter(move |_| is_meant);
+    names.filter_map(|name| meta.get_key_value(name))
+}
+
+fn can_reset(agent: Agent<'_>) -> bool {
+    let mut all = agent.capabilities();
+    all.any(|it| matches!(it, Capability::ResetsConnections(_)))
+}
+
 /// Returns whether an outermost resource has addresses that should tell their clients when they move.
 ///
 /// They should not if the clients ride out a move only as long as nobody tells them, or if every node has the address and only its route
@@ -60,11 +77,8 @@ pub fn may_reset_connections(top: &Element) -> bool {
         ("nvpair", Some("assume_free")) => true,
         _ => false,
     };
-    let can_reset = |it: &Element| {
-        let mut all = Agent::of(it).capabilities();
-        it.name() == "primitive" && all.any(|it| matches!(it, Capability::ResetsConnections(_)))
-    };
-    top.name() != "clone" && all().any(can_reset) && !all().any(is_quiet)
+    let is_address = |it: &Element| it.name() == "primitive" && can_reset(Agent::of(it));
+    top.name() != "clone" && all().any(is_address) && !all().any(is_quiet)
 }
 
 #[cfg(test)]
