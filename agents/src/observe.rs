@@ -49,7 +49,10 @@ fn explained(report: Report, cluster: &Cluster) -> Report {
         return report;
     }
     match cluster.primaries().iter().find(|node| **node != cluster.me) {
-        None => Report::of(State::Waiting),
+        None => Report {
+            state: State::Waiting,
+            ..report
+        },
         Some(primary) => report.with_problem(cluster.cut_off_from(primary)),
     }
 }

@@ -37,6 +37,9 @@ pub struct Report {
     /// When a comparison of all its data last found it equal to the primary, in seconds since the epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub equal_at_s: Option<i64>,
+    /// It does not follow a primary now, but its running server has done so, and still has that data.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_followed: bool,
     /// What a person has to know or to mend. Its words stay the same for as long as it lasts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Advice>,

@@ -16,7 +16,10 @@ pub(super) fn look(call: &Call, cluster: &mut Cluster) -> Option<Report> {
     let me = &cluster.me;
     let primaries = cluster.primaries().into_iter().filter(|node| node != me);
     let ways = Vec::from_iter(primaries.map(|node| settings.way_to(&node)));
-    let report = Report::of(judge(&own, &ways));
+    let report = Report {
+        has_followed: has_followed(&own),
+        ..Report::of(judge(&own, &ways))
+    };
     let lag = || {
         let primary = client.at(own.upstream.clone()?).info(in_seconds(2)).ok()?;
         Some(primary.position.offset.saturating_sub(own.position.offset))
@@ -41,6 +44,12 @@ fn judge(info: &Info, ways: &[(String, u16)]) -> State {
     }
 }
 
+/// The primary may be lost between the end of the first synchronization and this look.
+fn has_followed(info: &Info) -> bool {
+    let is_whole = info.has_keys && !info.is_syncing && !info.is_loading;
+    !info.is_primary && !info.is_linked && info.unlinked_s.is_some() && is_whole
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -51,6 +60,20 @@ mod tests {
         );
         let ways = [("alpha".to_owned(), primarys_port)];
         judge(&Info::read(&text).unwrap(), &ways)
+    }
+
+    #[test]
+    fn a_replica_has_followed_if_it_has_had_a_link_and_keeps_its_keys() {
+        let has = |down_s: i32, syncs: u8, keys: &str| {
+            let text = format!(
+                "role:slave\r\nmaster_link_status:down\r\nmaster_link_down_since_seconds:{down_s}\r\nmaster_sync_in_progress:{syncs}\r\n{keys}"
+            );
+            has_followed(&Info::read(&text).unwrap())
+        };
+        let keys = "db0:keys=3,expires=0,avg_ttl=0\r\n";
+        assert!(has(0, 0, keys));
+        assert!(!has(-1, 0, keys), "the keys are from its own disk");
+        assert!(!has(0, 1, keys) && !has(0, 0, ""));
     }
 
     #[test]

@@ -280,6 +280,8 @@ impl Instance {
                 false => Score::Never,
             };
             let mut report = Report::of(State::Waiting);
+            // The cluster may still hold this copy, if the primary was lost right after the first synchronization.
+            report.has_followed = score != Score::Never && self.is_live(info) && info.has_keys;
             let service = self.cluster()?.service();
             // Copies that are starting or loading settle by themselves.
             let reports = self.cluster()?.reports();

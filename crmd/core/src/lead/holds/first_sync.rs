@@ -11,7 +11,7 @@ pub(super) enum FirstSync {
     Unreported,
     /// It is reported not to follow a primary yet.
     UnderWay,
-    /// It has started, has not failed since, and is reported to follow a primary.
+    /// It has started, has not failed since, and is reported to follow a primary or to have done so.
     Done,
     /// The same, but it is reported as synchronous. DRBD says that of any two connected copies, so it counts only beside a primary.
     Connected,
@@ -20,9 +20,15 @@ pub(super) enum FirstSync {
 impl FirstSync {
     /// Returns `None` if only the agent's own operations can tell.
     pub(super) fn of(resource: &Promotable, status: &HeldStatus) -> Option<Self> {
+        // A server that was only found running may have followed a primary long before its hold began.
+        let was_started = || super::histories(resource, status).any(has_start);
         let state_of = |primitive: &String| {
             let name = copies::attribute(primitive);
-            Some(Report::read(&name, status.attributes.get(&name)?)?.1.state)
+            let (_, report) = Report::read(&name, status.attributes.get(&name)?)?;
+            Some(match report.has_followed && was_started() {
+                true => State::Asynchronous,
+                false => report.state,
+            })
         };
         if resource
             .credulous
@@ -49,4 +55,9 @@ impl FirstSync {
 fn is_calm(history: &Element) -> bool {
     history::open_failure(history).is_none()
         && history::pending(history).all(|entry| entry.attr("operation") == Some("monitor"))
+}
+
+fn has_start(history: &Element) -> bool {
+    let mut entries = history.children();
+    entries.any(|entry| entry.attr("operation") == Some("start"))
 }

@@ -98,6 +98,25 @@ fn a_copy_that_has_followed_counts_although_the_primary_is_lost() {
     assert!(!is_held(&stage));
 }
 
+/// The primary may even be lost before the copy has been seen to follow it.
+#[test]
+fn a_started_copy_that_says_that_it_has_followed_counts() {
+    for (is_started, has_followed) in [(true, true), (true, false), (false, true)] {
+        let mut stage = with_held_copy("redis");
+        if is_started {
+            start_copy(&mut stage);
+        }
+        lose_primary(&mut stage);
+        let report = Report {
+            has_followed,
+            ..Report::of(State::Waiting)
+        };
+        set(&mut stage, "a", &copies::attribute("r"), &report.to_value());
+        stage.pass(500);
+        assert_eq!(is_held(&stage), !(is_started && has_followed));
+    }
+}
+
 #[test]
 fn a_synchronous_copy_counts_at_once_beside_a_primary() {
     let mut stage = with_held_copy("Store");
