@@ -33,7 +33,7 @@ use crate::{
 use cib::Element;
 use cycle::{free_addresses::FreeAddresses, showing::Showing, unseen::ProbeTimer};
 use fencing::{
-    backoff::Backoff, boots::Boots, delays::Delays, fence_times::Stopwatch,
+    backoff::Backoff, boots::Boots, delays::Delays, fence_times::Stopwatch, late_boots::LateBoots,
     lost_access::LostAccess, own_orders::OwnOrders, power::Power, reboots::PowerOns,
     watchdog::Watchdog, wiring::Wiring,
 };
@@ -85,6 +85,7 @@ pub(crate) struct Local {
     pub(crate) backoff: Backoff,
     pub(crate) power: Power,
     pub(crate) boots: Boots,
+    late_boots: LateBoots,
     pub(crate) power_ons: PowerOns,
     pub(crate) greetings: Greetings,
     pub(crate) stopwatch: Stopwatch,
@@ -123,6 +124,7 @@ impl Local {
             backoff: Backoff::default(),
             power: Power::default(),
             boots: Boots::default(),
+            late_boots: LateBoots::default(),
             power_ons: PowerOns::default(),
             greetings: Greetings::default(),
             stopwatch: Stopwatch::default(),

@@ -269,6 +269,7 @@ impl Node {
             Input::Disowned { by } if self.local.facts.state.is_remote(&by) => {}
             Input::Disowned { by } => self.local.disowned(&by),
             Input::HostProbed { peer, finding } => {
+                self.local.note_late_host(&peer, finding);
                 let ms = self.local.facts.ms();
                 let (facts, out) = (&mut self.local.facts, &mut self.local.out);
                 let event = facts.membership.probed(ms, &peer, finding, out);

@@ -194,7 +194,7 @@ impl Lead<'_> {
         };
         let comeback = Comeback {
             has_answered: self.is_ready(target),
-            may_be_booting: self.local.facts.may_be_booting(target),
+            may_be_booting: self.local.facts.may_be_booting(target) || self.local.is_late(target),
         };
         let term = self.term;
         let (operations, cx) = &mut self.operations();

@@ -12,6 +12,7 @@ pub(crate) mod evidence;
 pub(super) mod fence_loop;
 pub(super) mod fence_times;
 pub(super) mod history;
+pub(super) mod late_boots;
 pub(crate) mod lifecycle;
 pub(crate) mod lost_access;
 pub(super) mod open_orders;

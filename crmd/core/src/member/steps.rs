@@ -412,6 +412,7 @@ impl Local {
         if leads {
             found.extend(self.facts.access().lack_of_access());
             found.extend(self.facts.sbd().lack_of_sbd());
+            found.extend(self.late_members());
         }
         found.extend(copies::concerns(
             self.facts.me(),

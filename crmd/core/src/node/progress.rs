@@ -94,6 +94,7 @@ const ROUND: &[Step] = &[
         |node| node.local.lost_access_step(),
         |node| node.local.lost_access.deadline(),
     ),
+    Step::of(|node| node.local.late_boots_step()),
     Step::timed(
         |node| match node.leading() {
             Some(mut lead) => lead.coordinate(),

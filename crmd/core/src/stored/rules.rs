@@ -13,8 +13,8 @@ pub(crate) struct Rules {
     pub(crate) tracks_access: bool,
     /// `last-man-standing` counts, and is false in a new cluster.
     pub(crate) has_plain_majority: bool,
-    /// A new cluster waits for `dc-deadtime` at a cold start.
-    pub(crate) waits_out_deadtime: bool,
+    /// The state remembers that a cluster was created under this rule.
+    pub(crate) marks_new_clusters: bool,
     /// A preference entry also records the delays of the fence devices.
     pub(crate) records_delays: bool,
     /// A new password of a fence device keeps the times that were measured with it.
@@ -33,7 +33,7 @@ impl Rules {
             fixes_positions: from(3),
             tracks_access: from(3),
             has_plain_majority: from(4),
-            waits_out_deadtime: from(5),
+            marks_new_clusters: from(5),
             records_delays: from(5),
             keeps_fence_times: from(5),
             holds_returning_nodes: from(5),

@@ -7,9 +7,13 @@ use crate::stage;
 use crmd_core::{
     entry::Entry,
     input::{HostFinding, Input},
+    message::{Message, NodeStatus},
 };
 use protocol::{fencing::Grade, settings::Settings};
 use stage::{Stage, device, life, option, options};
+
+/// The default of `dc-deadtime`.
+const DEADTIME_MS: u64 = 20_000;
 
 /// Nodes a and b have booted; c, which was a member before the outage, is not heard yet. The log ends with `before`.
 fn two_of_three_have_booted(before: Vec<Entry>) -> Stage {
@@ -57,12 +61,19 @@ fn c_was_fenced_once() -> Vec<Entry> {
 }
 
 fn c_boots_in_time(mut stage: Stage) {
-    stage.pass(Settings::default().startup_grace_ms - 4_000);
+    stage.pass(DEADTIME_MS - 4_000);
     stage.lives.insert("c", (3, "c3", 1));
     stage.heard.insert("c");
     stage.pass(20_000);
     assert!(stage.fenced.is_empty(), "{:?}", stage.fenced);
     assert!(stage.node.replicated().members["c"].is_active());
+}
+
+fn c_is_fenced_after(stage: &mut Stage, wait_ms: u64) {
+    stage.pass(wait_ms - 3_000);
+    assert!(stage.fenced.is_empty(), "{:?}", stage.fenced);
+    stage.pass(5_000);
+    assert_eq!(stage.fenced, ["c"]);
 }
 
 #[test]
@@ -101,21 +112,19 @@ fn the_grace_outlasts_a_change_of_the_coordinator() {
 fn a_node_that_stays_away_is_fenced_after_the_grace() {
     let mut stage = two_of_three_have_booted(c_was_fenced_once());
     coordinate(&mut stage, 2);
-    stage.pass(Settings::default().startup_grace_ms - 2_000);
-    assert!(stage.fenced.is_empty(), "{:?}", stage.fenced);
-    stage.pass(3_000);
-    assert_eq!(stage.fenced, ["c"]);
+    c_is_fenced_after(&mut stage, DEADTIME_MS);
     let state = format!("{:?}", stage.node.replicated());
     assert!(state.contains("not heard since this node started"));
 }
 
 #[test]
-fn the_default_of_dc_deadtime_counts_in_a_new_cluster_and_where_it_is_written_out() {
+fn the_default_of_dc_deadtime_counts_in_a_cluster_of_any_age_unless_the_grace_is_shortened() {
     let usual_ms = Settings::default().startup_grace_ms;
     for (level, startup_grace_ms, is_written, waits_ms) in [
         (5, usual_ms, false, 20_000),
         (5, 8_000, false, 8_000),
-        (4, usual_ms, false, usual_ms),
+        (5, 8_000, true, 20_000),
+        (4, usual_ms, false, 20_000),
         (4, usual_ms, true, 20_000),
     ] {
         let settings = Settings {
@@ -133,6 +142,68 @@ fn the_default_of_dc_deadtime_counts_in_a_new_cluster_and_where_it_is_written_ou
         stage.pass(3_000);
         assert_eq!(stage.fenced, ["c"], "{level}, {waits_ms} ms");
     }
+}
+
+#[test]
+fn a_node_with_power_gets_a_minute_also_if_its_fencing_was_decided_before_the_outage() {
+    for before in [Vec::new(), c_was_about_to_be_fenced()] {
+        let mut stage = two_of_three_have_booted(before);
+        stage.power = Some(("power", true));
+        coordinate(&mut stage, 2);
+        stage.pass(40_000);
+        let concerns = format!("{:?}", stage.node.view(stage.moment()).concerns);
+        assert!(concerns.contains("c may still be booting"), "{concerns}");
+        c_boots_in_time(stage);
+    }
+}
+
+#[test]
+fn the_services_wait_longer_only_for_a_node_with_power_and_unless_a_wait_was_chosen() {
+    for (is_on, deadtime, waits_ms) in [
+        (true, "20s", 60_000),
+        (false, "20s", DEADTIME_MS),
+        (true, "30s", 30_000),
+    ] {
+        let mut stage = two_of_three_have_booted(Vec::new());
+        stage.power = Some(("power", is_on));
+        coordinate(&mut stage, 2);
+        stage.ask(option("dc-deadtime", deadtime));
+        c_is_fenced_after(&mut stage, waits_ms);
+    }
+}
+
+#[test]
+fn a_node_whose_kernel_begins_to_answer_gets_one_more_minute() {
+    let mut stage = two_of_three_have_booted(Vec::new());
+    (stage.power, stage.finding) = (Some(("power", true)), Some(HostFinding::Silent));
+    coordinate(&mut stage, 2);
+    stage.pass(50_000);
+    stage.finding = Some(HostFinding::AllRefused);
+    c_is_fenced_after(&mut stage, 61_000);
+}
+
+#[test]
+fn a_node_that_another_member_has_heard_fall_silent_is_not_taken_for_late() {
+    let mut stage = two_of_three_have_booted(Vec::new());
+    stage.power = Some(("power", true));
+    coordinate(&mut stage, 2);
+    let mut status = NodeStatus::default();
+    (status.member, status.stamp.life) = (Some(3), life(1, "c"));
+    let node = "c".into();
+    stage.hear("b", Message::StatusOf { node, status });
+    c_is_fenced_after(&mut stage, DEADTIME_MS);
+}
+
+#[test]
+fn the_wait_outlasts_a_short_loss_of_the_quorum() {
+    let mut stage = two_of_three_have_booted(Vec::new());
+    coordinate(&mut stage, 2);
+    stage.pass(6_000);
+    stage.deaf.insert("b");
+    stage.pass(4_000);
+    assert!(!stage.node.view(stage.moment()).quorate);
+    stage.deaf.clear();
+    c_is_fenced_after(&mut stage, DEADTIME_MS - 10_000);
 }
 
 /// c lost its power first, and the others lost theirs before they could fence it.
@@ -158,6 +229,6 @@ fn fencing_from_before_the_outage_waits_for_a_node_that_boots_late() {
 fn fencing_from_before_the_outage_goes_ahead_after_the_grace() {
     let mut stage = two_of_three_have_booted(c_was_about_to_be_fenced());
     coordinate(&mut stage, 2);
-    stage.pass(Settings::default().startup_grace_ms + 1_000);
+    stage.pass(DEADTIME_MS + 1_000);
     assert_eq!(stage.fenced, ["c"]);
 }

@@ -153,7 +153,8 @@ impl Lead<'_> {
             .local
             .boots
             .left_ms(&self.local.facts.proofs(), &target.into())
-            > 0;
+            > 0
+            || self.local.is_late(&target.into());
         let is_due = self.local.backoff.allows(ms, target) && self.c.mass_loss.until_ms() <= ms;
         let is_postponed = || {
             Fence::of(action.fencing()).fences()

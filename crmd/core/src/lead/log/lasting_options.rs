@@ -71,9 +71,9 @@ impl Lead<'_> {
 fn effective_option_missing_from_cib(state: &Replicated) -> Option<(Setting, &'static str)> {
     let configuration = state.cib.child("configuration")?;
     let choice = state.without_fencing;
-    // Restore `last-man-standing=true` only if an administrator must have set it. That is so in every cluster with
-    // `waits_out_deadtime`, where the option starts as false. In an older cluster, the status asks the administrator to choose.
-    let was_asked = state.waits_out_deadtime && !state.plain_majority;
+    // Restore `last-man-standing=true` only if an administrator must have set it. That is so in every cluster from
+    // level 5 on, where the option starts as false. In an older cluster, the status asks the administrator to choose.
+    let was_asked = state.is_from_level_5 && !state.plain_majority;
     let in_force = [
         (!choice.is_wait()).then(|| (TAKEOVER_WITHOUT_FENCING, choice.word())),
         was_asked.then_some((LAST_MAN_STANDING, "true")),

@@ -196,8 +196,8 @@ pub struct Replicated {
     pub(crate) delays: Delays,
     /// The reboots that have yet to switch their target on.
     pub(crate) reboots: OpenReboots,
-    /// The cluster waits longer at a cold start. The rules at its creation have decided that.
-    pub(crate) waits_out_deadtime: bool,
+    /// The cluster was created at feature level 5 or later.
+    pub(crate) is_from_level_5: bool,
     /// Requests already carried out, oldest first.
     recent: Recent<()>,
     /// Why this member's state can no longer be trusted, if so.
@@ -269,8 +269,12 @@ pub struct Snapshot {
     delays: Delays,
     #[serde(default, skip_serializing_if = "OpenReboots::is_empty")]
     reboots: OpenReboots,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    waits_out_deadtime: bool,
+    #[serde(
+        default,
+        rename = "waits_out_deadtime",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    is_from_level_5: bool,
     recent: VecDeque<RequestId>,
     quarantined: Option<String>,
     #[serde(default)]
@@ -335,7 +339,7 @@ impl Default for Replicated {
             fence_times: FenceTimes::default(),
             delays: Delays::default(),
             reboots: OpenReboots::default(),
-            waits_out_deadtime: false,
+            is_from_level_5: false,
             recent: Recent::new(RECENT_REQUESTS),
             quarantined: None,
             level: Level::ONE,
@@ -410,8 +414,8 @@ impl Replicated {
             Entry::FeatureLevel { level } => {
                 self.fix_positions(*level);
                 self.level = self.level.max(*level);
-                self.waits_out_deadtime |=
-                    Rules::at(*level).waits_out_deadtime && self.last_raft_id == 0;
+                self.is_from_level_5 |=
+                    Rules::at(*level).marks_new_clusters && self.last_raft_id == 0;
             }
             Entry::Tolerance { after, tolerance } if *after == self.tolerance.1 => {
                 self.tolerance = (*tolerance, index);
@@ -853,7 +857,7 @@ impl Replicated {
             fence_times: self.fence_times.clone(),
             delays: self.delays.clone(),
             reboots: self.reboots.clone(),
-            waits_out_deadtime: self.waits_out_deadtime,
+            is_from_level_5: self.is_from_level_5,
             recent: self.recent.requests().cloned().collect(),
             quarantined: self.quarantined.clone(),
             level: self.level,
@@ -914,7 +918,7 @@ impl Replicated {
             fence_times: s.fence_times,
             delays: s.delays,
             reboots: s.reboots,
-            waits_out_deadtime: s.waits_out_deadtime,
+            is_from_level_5: s.is_from_level_5,
             recent,
             quarantined: s.quarantined.or(damage),
             level: s.level,

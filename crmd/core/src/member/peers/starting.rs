@@ -25,6 +25,11 @@ impl Startup {
         }
     }
 
+    /// Whether this node has been admitted since its daemon started, or has yet to be.
+    pub(crate) fn is_starting(&self, roster: Roster<'_>) -> bool {
+        self.admitted_ms.is_some() || !roster.is_admitted()
+    }
+
     pub(crate) fn was_just_admitted(&self, timeouts: MembershipTimeouts<'_>) -> bool {
         self.admitted_ms
             .is_some_and(|at| timeouts.roster.ms() < at + timeouts.grace_ms())

@@ -19,6 +19,9 @@ const ANSWERING_MS: u64 = 3_000;
 /// How much longer than another a server may take to boot, unless `dc-deadtime` says so.
 const BOOTS_MS: u64 = 180_000;
 
+/// The same if the others have a quorum without it, so that the wait is all that keeps the services down.
+const LATE_BOOT_MS: u64 = 60_000;
+
 /// Borrowed settings and cluster options, from which this node computes how long it waits for members that are starting or stalled.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MembershipTimeouts<'a> {
@@ -28,16 +31,12 @@ pub(crate) struct MembershipTimeouts<'a> {
 }
 
 impl MembershipTimeouts<'_> {
-    /// How long a starting cluster waits for a member that it has not heard. The default of `dc-deadtime` counts if it is written
-    /// out, and in a fencing cluster that was created with it, unless somebody has chosen a shorter `startup_grace_ms`.
+    /// How long a starting cluster waits for a member that it has not heard.
     pub(crate) fn grace_ms(&self) -> u64 {
-        let (options, own_ms) = (self.options.values(), self.roster.settings.startup_grace_ms);
-        let is_shortened = own_ms < Settings::default().startup_grace_ms;
-        let has_deadtime = options.contains_key(DC_DEADTIME.name)
-            || self.log.waits_out_deadtime && self.options.fencing && !is_shortened;
+        let own_ms = self.roster.settings.startup_grace_ms;
         let least_ms = own_ms.max(self.roster.membership.failure_timeout_ms());
-        match has_deadtime {
-            true => least_ms.max(DC_DEADTIME.ms(options)),
+        match self.has_deadtime() {
+            true => least_ms.max(DC_DEADTIME.ms(self.options.values())),
             false => least_ms,
         }
     }
@@ -45,9 +44,29 @@ impl MembershipTimeouts<'_> {
     /// How long a machine that has power may take to boot. The default of `dc-deadtime` is too short for that, even if it is
     /// written out.
     pub(crate) fn boot_ms(&self) -> u64 {
+        self.chosen_deadtime_ms().unwrap_or(BOOTS_MS)
+    }
+
+    /// How long a quorum waits for a machine that has power. It is 0 if somebody has chosen the wait, which `grace_ms` then is.
+    pub(crate) fn late_boot_ms(&self) -> u64 {
+        match !self.has_deadtime() || self.chosen_deadtime_ms().is_some() {
+            true => 0,
+            false => LATE_BOOT_MS,
+        }
+    }
+
+    fn chosen_deadtime_ms(&self) -> Option<u64> {
         Some(DC_DEADTIME.ms(self.options.values()))
             .filter(|ms| *ms != DC_DEADTIME.ms(&BTreeMap::new()))
-            .unwrap_or(BOOTS_MS)
+    }
+
+    /// The default of `dc-deadtime` counts if it is written out, and in a cluster with fencing, unless somebody has chosen a shorter
+    /// `startup_grace_ms`.
+    fn has_deadtime(&self) -> bool {
+        let is_shortened =
+            self.roster.settings.startup_grace_ms < Settings::default().startup_grace_ms;
+        self.options.values().contains_key(DC_DEADTIME.name)
+            || self.options.fencing && !is_shortened
     }
 
     /// The tolerance, if the others expect this node to use it: before its admission its log may be months old.

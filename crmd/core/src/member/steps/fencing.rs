@@ -4,16 +4,17 @@ use crate::{
     attributes::Attribute,
     command::{Command, Severity},
     entry::Entry,
-    input::{ClientId, DeviceSays, FenceOutcome},
+    input::{ClientId, DeviceSays, FenceOutcome, HostFinding},
     member::{
         Facts, Local,
         fencing::{
-            Engine, Record, lost_access, open_orders,
+            Engine, Record, late_boots, lost_access, open_orders,
             own_orders::FenceRequest,
             reboots::{Look, Reboot},
             watchdog,
         },
-        peers::roster::Roster,
+        findings::Finding,
+        peers::{roster::Roster, starting::Startup},
     },
     membership::Event,
     message::{Beat, Message, Proof},
@@ -220,6 +221,7 @@ impl Local {
             return None;
         }
         self.outsider_power_said(node, said);
+        self.late_boots.note_power(&self.facts.devices, node, said);
         self.power_ons.note_power(self.facts.ms(), node, said);
         let (facts, out) = (&self.facts, &mut self.out);
         let (seen, wired) = (facts.for_power(), facts.for_wiring());
@@ -251,6 +253,37 @@ impl Local {
         }
         self.note_down(node, Grade::VerifiedOff, &off.device);
         self.facts.membership.found_off(node)
+    }
+
+    /// As the coordinator of a cluster that is starting, finds out whether the missing members are booting.
+    pub(crate) fn late_boots_step(&mut self) {
+        let facts = &self.facts;
+        if !facts.is_assured() {
+            return;
+        }
+        self.late_boots.note_quorum(facts.ms());
+        if facts.leads.is_some() && facts.options.fencing && self.late_boots.take_due(facts.ms()) {
+            let seen = for_late_boots(facts, &self.startup);
+            self.late_boots.ask(&seen, &mut self.out);
+        }
+    }
+
+    /// Takes the result of a probe, which may show that a late member is booting.
+    pub(crate) fn note_late_host(&mut self, node: &NodeName, found: HostFinding) {
+        let seen = for_late_boots(&self.facts, &self.startup);
+        self.late_boots.note_probe(&seen, node, found);
+    }
+
+    /// Whether the fencing of a node waits, because it may be slower to boot than the others. This node's heartbeats wake it soon after that ends.
+    pub(crate) fn is_late(&self, node: &NodeName) -> bool {
+        let seen = for_late_boots(&self.facts, &self.startup);
+        self.late_boots.until_ms(&seen, node).is_some()
+    }
+
+    /// The members whose fencing waits for that reason.
+    pub(super) fn late_members(&self) -> Vec<Finding> {
+        self.late_boots
+            .concerns(|| for_late_boots(&self.facts, &self.startup))
     }
 
     /// Looks for members that have lost their access without the log's knowledge.
@@ -458,5 +491,15 @@ fn for_lost_access(facts: &Facts) -> lost_access::Observed<'_> {
         policy: facts.fencing_policy(),
         is_coordinating: facts.may_coordinate(),
         is_parted: facts.parted_half().is_some(),
+    }
+}
+
+fn for_late_boots<'a>(facts: &'a Facts, startup: &Startup) -> late_boots::Observed<'a> {
+    late_boots::Observed {
+        proofs: facts.proofs(),
+        statuses: facts.statuses(),
+        is_starting: startup.is_starting(facts.roster()),
+        grace_ms: facts.timeouts().grace_ms(),
+        boot_ms: facts.timeouts().late_boot_ms(),
     }
 }
