@@ -287,6 +287,7 @@ async fn recovered_node(
         incarnation,
         version: VERSION.to_owned(),
         member: own_member(config),
+        machine: transport::hardware::machine_id(&config.paths.state_dir),
     };
     let settings = Settings {
         // As with Pacemaker, but of the coordinator's own cores: nodes of a cluster are mostly alike.

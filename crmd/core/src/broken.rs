@@ -111,6 +111,8 @@ breakages! {
     PendingIsIgnored,
     /// A Raft call reaches whichever machine has the name now. The rule is the shell's, so the simulator leaves it out itself.
     CallsGoByName,
+    /// A member's disk that boots on another machine proves that the former machine is down.
+    OtherMachineIsReboot,
     /// The coordinator decides nothing while an operation is in progress.
     UnrelatedWait,
     /// Actions do not wait for the starts and notifications of related resources that an earlier decision has ordered.

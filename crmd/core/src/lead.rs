@@ -154,7 +154,7 @@ impl Lead<'_> {
         self.nodes_section();
         self.holds_step();
         self.restore_deleted_options_still_in_effect();
-        self.watchdogs();
+        self.record_hosts();
         self.commit_sbd_daemons();
         let local = &mut *self.local;
         if self
@@ -192,7 +192,7 @@ impl Lead<'_> {
     /// elect nobody else. So it asks each of them in turn to lead.
     fn abdicate(&mut self) {
         if self.local.facts.ms() >= self.c.abdication_ms(self.local) {
-            let voters = self.local.facts.quorum().voter_names();
+            let voters = self.local.other_possible_leaders();
             let (facts, out) = (&self.local.facts, &mut self.local.out);
             let why = if facts.access().runs_on_cut_off(facts.me()) {
                 "it has been fenced"
@@ -405,8 +405,8 @@ impl Lead<'_> {
             Entry::Sbd { node, .. } => {
                 self.c.proposals.committed(node, "sbd");
             }
-            Entry::Watchdog { node, .. } => {
-                self.c.proposals.committed(node, "watchdog");
+            Entry::Host { node, .. } => {
+                self.c.proposals.committed(node, "host");
             }
             Entry::Cib { .. } | Entry::PromotionsHeld => {
                 self.c.proposals.committed("", "holds");

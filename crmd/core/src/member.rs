@@ -43,6 +43,7 @@ use peers::{
     hand_over::HandOver,
     leaving::LeaveRequests,
     membership::{Event, Reach},
+    moved_disks::MovedDisks,
     starting::Startup,
 };
 use protocol::{
@@ -88,6 +89,7 @@ pub(crate) struct Local {
     late_boots: LateBoots,
     pub(crate) power_ons: PowerOns,
     pub(crate) greetings: Greetings,
+    moved_disks: MovedDisks,
     pub(crate) stopwatch: Stopwatch,
     pub(crate) watchdog: Watchdog,
     pub(crate) handed_over: HandOver,
@@ -127,6 +129,7 @@ impl Local {
             late_boots: LateBoots::default(),
             power_ons: PowerOns::default(),
             greetings: Greetings::default(),
+            moved_disks: MovedDisks::default(),
             stopwatch: Stopwatch::default(),
             watchdog: Watchdog::default(),
             handed_over: HandOver::default(),

@@ -377,6 +377,9 @@ impl Node {
     }
 
     fn received(&mut self, from: &NodeName, message: Message) {
+        if self.local.is_from_moved_disk(from, &message) {
+            return;
+        }
         let is_with_remote = self.is_remote() || self.local.facts.state.is_remote(from);
         if !is_with_remote && !self.local.admits(from, &message) {
             return;

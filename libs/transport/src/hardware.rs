@@ -3,8 +3,10 @@
 //! Every daemon names its hardware when it greets, and the others remember that with its boot. A machine that is not recognised
 //! only has to wait for another proof. So two machines must never look alike, but one may change.
 
+mod machine;
 mod virtual_machine;
 
+pub use machine::machine_id;
 pub use virtual_machine::is_virtual_machine;
 
 use crate::{
@@ -87,8 +89,30 @@ fn file_of(paths: &Paths, raft_id: u64) -> PathBuf {
 /// Returns a digest of the firmware's UUID and the addresses of the network cards. The UUID alone is not enough, because containers
 /// and some series of boards share it.
 fn fingerprint() -> Option<String> {
-    let (mut cards, mut others) = (BTreeSet::new(), BTreeSet::new());
-    for interface in getifaddrs().ok()? {
+    let addresses = BTreeSet::from_iter(addresses().into_iter().map(|it| it.address));
+    if addresses.is_empty() {
+        return None;
+    }
+    let text = firmware_uuid() + &String::from_iter(addresses);
+    Some(hex(&Sha256::digest(text)))
+}
+
+fn firmware_uuid() -> String {
+    let uuid = fs::read_to_string("/sys/class/dmi/id/product_uuid").unwrap_or_default();
+    uuid.to_ascii_lowercase()
+}
+
+/// The hardware address of a network interface.
+struct Address {
+    address: String,
+    /// The kernel has made it up (`NET_ADDR_RANDOM`).
+    is_random: bool,
+}
+
+/// Returns the addresses of the network cards, or else those of the other interfaces.
+fn addresses() -> Vec<Address> {
+    let (mut cards, mut others) = (Vec::new(), Vec::new());
+    for interface in getifaddrs().into_iter().flatten() {
         let address = interface.address.and_then(|it| it.as_link_addr()?.addr());
         let Some(address) = address.filter(|address| *address != [0; 6]) else {
             continue;
@@ -97,16 +121,15 @@ fn fingerprint() -> Option<String> {
         // A bond gives its cards another address.
         let address = fs::read_to_string(folder.join("bonding_slave/perm_hwaddr"))
             .map_or_else(|_| hex(&address), |own| own.trim().replace(':', ""));
+        let origin = fs::read_to_string(folder.join("addr_assign_type"));
+        let is_random = origin.is_ok_and(|it| it.trim() == "1");
         match folder.join("device").exists() {
-            true => cards.insert(address),
-            false => others.insert(address),
-        };
+            true => cards.push(Address { address, is_random }),
+            false => others.push(Address { address, is_random }),
+        }
     }
     // Bridges and tunnels change with the installation, but a container has nothing else.
-    let addresses = [cards, others].into_iter().find(|set| !set.is_empty())?;
-    let uuid = fs::read_to_string("/sys/class/dmi/id/product_uuid").unwrap_or_default();
-    let text = uuid.to_ascii_lowercase() + &String::from_iter(addresses);
-    Some(hex(&Sha256::digest(text)))
+    if cards.is_empty() { others } else { cards }
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@
 //! | [`links_down`] | the attribute that reports a node's failed links |
 //! | [`hello`] | checks whether two daemons belong to the same cluster and are compatible |
 //! | [`life`] | counts boots of the host and runs of a daemon |
-//! | [`hardware`] | recognises a member's machine after it was reinstalled |
+//! | [`hardware`] | tells machines apart: a cloned disk from a reboot, and a member that was reinstalled from a stranger |
 //! | [`format`](mod@format) | the format version of stored data |
 //! | [`log`] | another name for the crate `logging` |
 //! | [`lock`] | ensures one daemon of each kind per node |

@@ -596,7 +596,7 @@ impl World<'_> {
                 self.crash_daemon(node, "its run directory was emptied");
                 self.hosts[node].empty_run();
             }
-            Deed::BootCopy(node) => self.boot_copy(node),
+            Deed::BootCopy(node) => self.boot_copy(node, !self.now.is_multiple_of(3)),
             Deed::EndCopy => {
                 if let Some(copy) = self.hosts.iter().position(|h| h.copy) {
                     self.power_off(copy, "the copy is switched off");

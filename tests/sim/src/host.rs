@@ -9,7 +9,10 @@ use crate::{
     remotes::Remote,
     world::Event,
 };
-use crmd_core::{Node, command::ProposalId, entry::Entry, input::Input, journal::JournalRecord};
+use crmd_core::{
+    Node, command::ProposalId, entry::Entry, input::Input, journal::JournalRecord,
+    message::MachineId,
+};
 use protocol::{
     ids::{Incarnation, Life, NodeName, Now, RaftId, Term},
     member::Member,
@@ -84,6 +87,8 @@ pub(crate) struct Host {
     pub has_lost_records: bool,
     /// Whether it is a copy of another machine, booted next to it.
     pub copy: bool,
+    /// The hardware that its disk is in.
+    pub machine: MachineId,
     /// Whether it has power and a kernel that answers.
     pub power: Power,
     /// Whether the supervisor is running: from the start of the services until the machine's processes end.
@@ -203,6 +208,7 @@ impl Host {
     pub(crate) fn new(member: Member, store: Store) -> Self {
         Self {
             name: member.node.clone(),
+            machine: member.raft_id,
             member,
             remote: None,
             former_ids: Vec::new(),
@@ -298,6 +304,11 @@ impl Host {
         if let Some(remote) = &mut self.remote {
             remote.briefing = None;
         }
+    }
+
+    /// Puts its disk into other hardware.
+    pub(crate) fn change_machine(&mut self) {
+        self.machine += 1_000;
     }
 
     /// Replaces the disk: both the log and the boot counter are lost.

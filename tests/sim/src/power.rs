@@ -63,18 +63,26 @@ impl World<'_> {
         self.after(wait_ms, Event::Start { node, boots });
     }
 
-    /// Boots a copy of a machine, including its disk, so that it believes it is that node.
-    pub(crate) fn boot_copy(&mut self, node: usize) {
+    /// Boots a copy of a machine, including its disk, so that it believes it is that node. A twin has the same UUID and network cards.
+    pub(crate) fn boot_copy(&mut self, node: usize, is_twin: bool) {
         let of = &self.hosts[node];
         let mut copy = Host::new(of.member.clone(), of.store.clone());
         copy.copy = true;
+        copy.machine = of.machine;
+        if !is_twin {
+            copy.change_machine();
+        }
         copy.credentials = of.credentials.clone();
         copy.life = of.life.clone();
         copy.wall_ahead_s = of.wall_ahead_s;
         if let Some(daemon) = &of.daemon {
             copy.store = daemon.raft.store().clone();
         }
-        let place = match self.hosts.iter().position(|h| h.copy) {
+        let place = match self
+            .hosts
+            .iter()
+            .position(|h| h.copy || h.standing == Standing::Spare)
+        {
             Some(before) => {
                 self.hosts[before] = copy;
                 before
@@ -113,6 +121,7 @@ impl World<'_> {
             incarnation: host.incarnation,
             version: "sim".to_owned(),
             member: host.member.clone(),
+            machine: Some(host.machine),
         };
         let mut core = Node::create(identity, settings, host.now(now));
         core.recall_sides(host.sides.clone());

@@ -1,6 +1,6 @@
 //! Log entries: facts that must not be lost, already evaluated (safety.md, 11).
 
-use crate::{generation::Continuation, tolerance::Tolerance};
+use crate::{generation::Continuation, message::MachineId, tolerance::Tolerance};
 use cib::fencing::Action;
 use protocol::{
     confirmation::Confirmation,
@@ -134,14 +134,18 @@ pub enum Entry {
         #[serde(default)]
         worth: BTreeMap<NodeName, Worth>,
     },
-    /// A node has a running watchdog, or no longer (safety.md, 25).
-    Watchdog {
+    /// On which machine a node runs (safety.md, 1), and whether that has a running watchdog (25).
+    #[serde(rename = "Watchdog")]
+    Host {
         /// The node.
         node: NodeName,
         /// The life in which it is admitted.
         life_number: u64,
         /// This long after it was last heard, it runs nothing any more, in milliseconds.
         within_ms: Option<u64>,
+        /// Its machine. `None` leaves the record as it is.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        machine: Option<MachineId>,
     },
     /// A join token was created; only its digest is stored.
     TokenMade {

@@ -169,7 +169,13 @@ pub struct Beat {
     /// The sender's disk accepts no more writes; it should not lead (safety.md, 5).
     #[serde(default)]
     pub storage_failing: bool,
+    /// The sender's machine, if it knows that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<MachineId>,
 }
+
+/// Stays the same across the boots of a machine, and differs if its disk boots on another (safety.md, 1).
+pub type MachineId = u64;
 
 /// What proves that a node is down, before the log can say so.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

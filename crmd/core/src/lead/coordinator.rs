@@ -158,6 +158,7 @@ impl Coordinator {
     pub(super) fn abdication_ms(&self, local: &Local) -> u64 {
         if local.facts.permits().yields_to_other_side()
             || local.facts.permits().has(Restraint::AsksRemoved)
+            || local.other_possible_leaders().is_empty()
         {
             // No other member would be better off.
             return u64::MAX;

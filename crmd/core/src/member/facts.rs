@@ -289,6 +289,7 @@ impl Facts {
             stamp: self.own.stamp().clone(),
             lease_ms,
             storage_failing: self.storage_trouble.is_some(),
+            machine: self.identity.machine,
         }
     }
 

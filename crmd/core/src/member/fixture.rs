@@ -65,6 +65,7 @@ impl Scene {
                 incarnation: 1,
                 version: String::new(),
                 member: members.iter().find(|m| *m.node == *me).unwrap().clone(),
+                machine: None,
             },
             settings: Settings::default(),
             now_ms: 0,
@@ -203,5 +204,6 @@ pub(super) fn beat() -> Beat {
         lease_ms: 0,
         load: 0.0,
         storage_failing: false,
+        machine: None,
     }
 }

@@ -1,5 +1,6 @@
 //! The identity of the local node: its name, its current boot, and the current run of its daemon.
 
+use crate::message::MachineId;
 use protocol::{
     ids::{Incarnation, Life, NodeName},
     member::Member,
@@ -19,6 +20,8 @@ pub struct Identity {
     /// This node's member entry according to its own file. The first leader of a new cluster adds itself to the empty
     /// log with it.
     pub member: Member,
+    /// The machine on which it runs, if that can be told from others.
+    pub machine: Option<MachineId>,
 }
 
 impl Identity {

@@ -7,6 +7,7 @@ pub(crate) mod hand_over;
 pub(super) mod hearsay;
 pub(super) mod leaving;
 pub(crate) mod membership;
+pub(super) mod moved_disks;
 pub(super) mod positions;
 pub(crate) mod raft_view;
 pub(crate) mod remote_rights;

@@ -399,6 +399,7 @@ impl Local {
                 .concerns(self.facts.me()),
         );
         found.extend(concerns::pending_in_half(&self.facts, alone));
+        found.extend(self.waiting_moved_disks());
         found.extend(super::reports::blocked_locks::concerns(&self.facts));
         found.extend(
             self.concerns

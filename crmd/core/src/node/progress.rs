@@ -31,6 +31,7 @@ const FIRST: &[Step] = &[
         let (facts, first_contact_ms) = (&node.local.facts, first_contact_ms(&node.local));
         Some(facts.membership.deadline(facts.ms(), first_contact_ms))
     }),
+    Step::of(|node| node.local.forget_moved_disks()),
     // Before anything is started under a new lease.
     Step::of(|node| node.local.keep_own_lease()),
     Step::timed(Node::process_due_sbd_fencing_results, |node| {

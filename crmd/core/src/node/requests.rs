@@ -151,7 +151,8 @@ impl Node {
                 }
                 match &request {
                     Request::ConfirmDown { target, origin }
-                        if self.local.takes_word(target, origin) =>
+                        if self.local.takes_word_for_moved_disk(target, origin)
+                            || self.local.takes_word(target, origin) =>
                     {
                         let response = Response::Done;
                         return self.local.out.reply(client, response);

@@ -55,6 +55,7 @@ impl Daemon {
             incarnation: 1,
             version: "test".to_owned(),
             member: member("a", 1),
+            machine: None,
         };
         let now = Now {
             mono_ms: 1_000,
@@ -115,6 +116,7 @@ impl Daemon {
             lease_ms: 0,
             load: 0.0,
             storage_failing: false,
+            machine: None,
         }));
     }
 

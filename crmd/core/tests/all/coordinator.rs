@@ -55,6 +55,7 @@ fn beat(from: &str, sent_ms: u64) -> Input {
         lease_ms: 0,
         load: 0.0,
         storage_failing: false,
+        machine: None,
     });
     Input::Received { from, message }
 }
@@ -88,6 +89,7 @@ fn coordinator() -> Node {
         incarnation: 1,
         version: "test".to_owned(),
         member: member("a", 1),
+        machine: None,
     };
     let mut node = Node::create(identity, Settings::default(), at(1_000));
     // It will want the third node to vote too, but never hear that this was done.

@@ -82,6 +82,7 @@ fn core(name: &str, life_number: u64, now_ms: u64) -> Node {
         incarnation: 1,
         version: "test".to_owned(),
         member: member(name, raft_id),
+        machine: None,
     };
     Node::create(identity, Settings::default(), at(now_ms))
 }

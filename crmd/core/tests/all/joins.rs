@@ -48,6 +48,7 @@ impl Founder {
                 addresses: vec!["192.0.2.1".to_owned()],
                 ports: Ports::default(),
             },
+            machine: None,
         };
         let mut founder = Self {
             node: Node::create(identity, Settings::default(), NOW),

@@ -16,6 +16,7 @@ mod migrations;
 mod minority;
 mod options;
 mod ordinary_days;
+mod other_machines;
 mod overlaps;
 mod owed_notifications;
 mod pairs;

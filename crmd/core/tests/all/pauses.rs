@@ -222,6 +222,7 @@ fn restarted(stage: &Stage, wall_after_s: i64) -> u64 {
         incarnation: 1,
         version: "test".to_owned(),
         member: member("a", 1),
+        machine: None,
     };
     let now = Now {
         mono_ms: 5,

@@ -68,6 +68,7 @@ fn newcomer() -> Node {
         incarnation: 1,
         version: String::new(),
         member,
+        machine: None,
     };
     Node::create(identity, Settings::default(), NOW)
 }

@@ -51,7 +51,7 @@ impl World<'_> {
         Some(())
     }
 
-    /// Empties the disk of a machine that is off.
+    /// Empties the disk of a machine that is off. The new installation has another id of its machine.
     pub(super) fn wipe(&mut self, node: usize) {
         if self.hosts[node].is_member() {
             self.give_up_disk(node);
@@ -59,6 +59,7 @@ impl World<'_> {
         self.give_up_writes(node);
         let host = &mut self.hosts[node];
         host.replicas.clear();
+        host.change_machine();
         (host.store, host.life) = (Store::default(), Life::default());
         (host.carried, host.image, host.is_restored) = (None, None, false);
         (host.sides, host.is_taken_over) = (Memory::default(), false);

@@ -172,7 +172,9 @@ impl World<'_> {
     pub(crate) fn bring_up_members(&mut self) {
         for node in 0..self.hosts.len() {
             match self.hosts[node].standing {
-                Standing::Member | Standing::PerhapsRemoved => self.bring_up(node),
+                Standing::Member | Standing::PerhapsRemoved if !self.hosts[node].copy => {
+                    self.bring_up(node)
+                }
                 _ => self.unplug(node),
             }
         }

@@ -105,6 +105,11 @@ impl<'a> Play<'a> {
             Step::Crash(nodes) => nodes.iter().for_each(|node| self.world.unplug(*node)),
             Step::Kill(node) => self.world.kill_all(*node, "by the script"),
             Step::Boot(nodes) => nodes.iter().for_each(|node| self.world.bring_up(*node)),
+            Step::Clone(node) => self.world.boot_copy(*node, false),
+            Step::Transplant(nodes) => nodes.iter().for_each(|node| {
+                self.world.unplug(*node);
+                self.world.hosts[*node].change_machine();
+            }),
             Step::Chore(Chore::Rollback, node) if self.world.hosts[*node].image.is_none() => {
                 self.fail("expectation", "a rollback needs a snapshot".to_owned());
             }
@@ -140,6 +145,13 @@ impl<'a> Play<'a> {
             Step::Wait => {}
             Step::AwaitOrder => return self.await_order(),
             Step::Confirm => self.confirm(),
+            Step::ConfirmOne { target, from } => {
+                let (target, origin) = (
+                    self.world.hosts[*target].name.clone(),
+                    "root/sim".to_owned(),
+                );
+                self.is_chore_done = self.ask(Some(*from), Request::ConfirmDown { target, origin });
+            }
             Step::Lift => self.lift(),
             Step::ExpectPrimary(_)
             | Step::ExpectService(_)

@@ -12,13 +12,15 @@
 //! | `kill n1` | all its processes are killed, and the machine stays up |
 //! | `boot n1 n2` | these boot, or start the cluster again |
 //! | `snapshot n1`, `rollback n1` | the cluster's files on this machine are copied; it loses its power, and that copy is put back |
+//! | `clone n1` | the spare machine boots a copy of its disk. The copy sends heartbeats, but its log is not modelled. |
+//! | `transplant n1 n2` | these lose their power, and their disks are put into other machines. They stay off until `boot`. |
 //! | `age 3` | all machines are off, and their disks are changed as if the feature level had never risen above this |
 //! | `join n4`, `reinstall n1` | it loses its power, gets an empty disk, and joins under a new id. It stays off until `boot`. |
 //! | `reimage n1` | it boots with an empty disk and `corosync.conf`, and asks for its former place. If that fails for 30 s, it is switched off. |
 //! | `remove n1`, `renew n1` | this member is removed without being told; it gets a new key |
 //! | `depart n1` | it gets the consent to leave for good, and begins to stop the cluster. `remove` completes that. |
 //! | `takeover n3`, `meddle n1` | it takes over from the members that are off; a person tries to make this removed node change, fence and go on |
-//! | `expect done`, `expect refused` | the last join, departure, removal or renewal was completed, or was not |
+//! | `expect done`, `expect refused` | the last join, departure, removal, renewal or confirmation of one node was completed, or was not |
 //! | `cut n1 n2`, `heal` | these reach only each other; all reach each other again |
 //! | `standby n1`, `online n1` | a node's standby begins or ends |
 //! | `maintain`, `resume` | maintenance mode begins or ends |
@@ -29,6 +31,7 @@
 //! | `fence n1 from n2` | a person on n2 orders the fencing of n1 |
 //! | `wait`, `await order` | nothing is done; the script goes on when a device has got an order |
 //! | `confirm` | if the status asks for it, a person confirms those machines to be off that really are |
+//! | `confirm n1 from n2` | a person on n2 confirms that the machine of n1, or its former one, is off |
 //! | `lift` | if the status offers it, a person allows promotions that may lose data |
 //! | `expect primary`, `expect no primary` | the database whose agent only compares the copies has one, or has not |
 //! | `expect service`, `expect no service` | the ordinary service runs, or does not |
@@ -86,6 +89,8 @@ pub(super) enum Step {
     Crash(Vec<usize>),
     Kill(usize),
     Boot(Vec<usize>),
+    Clone(usize),
+    Transplant(Vec<usize>),
     Chore(Chore, usize),
     Cut(Vec<usize>),
     Heal,
@@ -104,6 +109,10 @@ pub(super) enum Step {
     Wait,
     AwaitOrder,
     Confirm,
+    ConfirmOne {
+        target: usize,
+        from: usize,
+    },
     Lift,
     ExpectPrimary(bool),
     ExpectService(bool),
@@ -123,6 +132,8 @@ impl Step {
             Self::Crash(_) => "crash",
             Self::Kill(_) => "kill",
             Self::Boot(_) => "boot",
+            Self::Clone(_) => "clone",
+            Self::Transplant(_) => "transplant",
             Self::Chore(chore, _) => chore.verb(),
             Self::Cut(_) => "cut",
             Self::Heal => "heal",
@@ -140,7 +151,7 @@ impl Step {
             Self::Fence { .. } => "fence",
             Self::Wait => "wait",
             Self::AwaitOrder => "await",
-            Self::Confirm => "confirm",
+            Self::Confirm | Self::ConfirmOne { .. } => "confirm",
             Self::Lift => "lift",
             Self::ExpectPrimary(_)
             | Self::ExpectService(_)
@@ -160,6 +171,8 @@ impl Step {
             ["crash", names @ ..] => Self::Crash(nodes(names)?),
             ["kill", name] => Self::Kill(node(name)?),
             ["boot", names @ ..] => Self::Boot(nodes(names)?),
+            ["clone", name] => Self::Clone(node(name)?),
+            ["transplant", names @ ..] => Self::Transplant(nodes(names)?),
             ["cut", names @ ..] => Self::Cut(nodes(names)?),
             ["age", level] => Self::Age(level.parse::<u32>().ok()?.try_into().ok()?),
             ["heal"] => Self::Heal,
@@ -182,6 +195,10 @@ impl Step {
             ["await", "order"] => Self::AwaitOrder,
             ["expect", "casualties", count] => Self::ExpectCasualties(count.parse().ok()?),
             ["confirm"] => Self::Confirm,
+            ["confirm", target, "from", from] => Self::ConfirmOne {
+                target: node(target)?,
+                from: node(from)?,
+            },
             ["lift"] => Self::Lift,
             ["expect", "primary"] => Self::ExpectPrimary(true),
             ["expect", "no", "primary"] => Self::ExpectPrimary(false),
@@ -207,18 +224,21 @@ impl fmt::Display for Step {
         let no = |is: &bool| if *is { "" } else { " no" };
         f.write_str(self.verb())?;
         match self {
-            Self::Shutdown(nodes) | Self::Crash(nodes) | Self::Boot(nodes) | Self::Cut(nodes) => {
-                nodes
-                    .iter()
-                    .try_for_each(|n| write!(f, " {}", node_name(*n)))
-            }
-            Self::Fence { target, from } => {
+            Self::Shutdown(nodes)
+            | Self::Crash(nodes)
+            | Self::Boot(nodes)
+            | Self::Transplant(nodes)
+            | Self::Cut(nodes) => nodes
+                .iter()
+                .try_for_each(|n| write!(f, " {}", node_name(*n))),
+            Self::Fence { target, from } | Self::ConfirmOne { target, from } => {
                 write!(f, " {} from {}", node_name(*target), node_name(*from))
             }
             Self::ExpectFencing(true, words) => write!(f, " fenced {words}"),
             Self::ExpectFencing(false, words) => write!(f, " failed {words}"),
             Self::Stop(node)
             | Self::Kill(node)
+            | Self::Clone(node)
             | Self::Change(Some(node))
             | Self::Chore(_, node)
             | Self::Standby(node, _) => {

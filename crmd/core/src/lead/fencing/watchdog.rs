@@ -5,23 +5,31 @@ use crate::entry::Entry;
 use cib::{Element, options::cluster};
 
 impl Lead<'_> {
-    /// Commits the promises that members publish.
-    pub(in crate::lead) fn watchdogs(&mut self) {
+    /// Commits the promises that members publish, and in the same entries the machines on which they run.
+    pub(in crate::lead) fn record_hosts(&mut self) {
         let members = self.local.facts.state.members.iter();
         let changed = members.filter_map(|(node, member)| {
             let known = self.local.facts.status_of(node)?;
             let within_ms = known.published().watchdog_ms();
-            let is_news = within_ms != member.watchdog_ms
+            let machine = self.local.facts.roster().machine_of(node);
+            let has_moved = machine.is_some() && machine != member.machine;
+            let is_news = (within_ms != member.watchdog_ms || has_moved)
                 && member.is_active_in(&known.stamp.life)
-                && self.is_ready(node);
-            is_news.then(|| (node.clone(), known.stamp.life.number, within_ms))
+                && self.is_ready(node)
+                && self
+                    .local
+                    .facts
+                    .identity_of(node)
+                    .is_some_and(|it| it.life == known.stamp.life);
+            is_news.then(|| (node.clone(), known.stamp.life.number, within_ms, machine))
         });
-        for (node, life_number, within_ms) in changed.collect::<Vec<_>>() {
-            if self.once(&node, "watchdog") {
-                self.propose(Entry::Watchdog {
+        for (node, life_number, within_ms, machine) in changed.collect::<Vec<_>>() {
+            if self.once(&node, "host") {
+                self.propose(Entry::Host {
                     node,
                     life_number,
                     within_ms,
+                    machine,
                 });
             }
         }

@@ -35,6 +35,7 @@ use crate::{
         },
         view_change::{lineage::Lineage, sides::Takeovers},
     },
+    message::MachineId,
     pauses::Pauses,
     recent::Recent,
     status::HeldStatus,
@@ -96,6 +97,9 @@ pub struct MemberState {
     /// It has a watchdog: this many milliseconds after it was last heard, it runs nothing any more.
     #[serde(default)]
     pub watchdog_ms: Option<u64>,
+    /// The machine on which it was last recorded in an admitted life.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<MachineId>,
 }
 
 impl MemberState {
@@ -511,11 +515,12 @@ impl Replicated {
                     self.delays = Delays::of(&self.cib);
                 }
             }
-            Entry::Watchdog {
+            Entry::Host {
                 node,
                 life_number,
                 within_ms,
-            } => self.note_watchdog(node, *life_number, *within_ms),
+                machine,
+            } => self.note_host(node, *life_number, *within_ms, *machine),
             Entry::TokenMade { .. }
             | Entry::TokenUsed { .. }
             | Entry::TokenEnds { .. }
@@ -638,6 +643,7 @@ impl Replicated {
                     left: false,
                     detached: Vec::new(),
                     watchdog_ms: None,
+                    machine: None,
                 };
                 let former = self.members.insert(member.node.clone(), state);
                 if former.is_some_and(|former| former.admitted.is_some()) {
@@ -661,12 +667,19 @@ impl Replicated {
         }
     }
 
-    fn note_watchdog(&mut self, node: &NodeName, life_number: u64, within_ms: Option<u64>) {
+    fn note_host(
+        &mut self,
+        node: &NodeName,
+        life_number: u64,
+        within_ms: Option<u64>,
+        machine: Option<MachineId>,
+    ) {
         if let Some(state) = self.members.get_mut(node)
             && state.admitted.as_ref().map(|l| l.number) == Some(life_number)
             && !state.left
         {
             state.watchdog_ms = within_ms;
+            state.machine = machine.or(state.machine);
         }
     }
 

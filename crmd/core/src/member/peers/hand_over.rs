@@ -72,6 +72,7 @@ mod tests {
             incarnation: 1,
             version: String::new(),
             member: member("b", 2),
+            machine: None,
         };
         let moment = |mono_ms| Now { mono_ms, wall_s: 0 };
         let mut node = Facts::new(identity, Settings::default(), moment(10_000));

@@ -14,7 +14,7 @@ use crate::{
     command::{Command, Severity},
     input::HostFinding,
     invariant::{Checked, ensure},
-    message::{Beat, Message, PeerIdentity},
+    message::{Beat, MachineId, Message, PeerIdentity},
     tolerance::Tolerance,
 };
 use lateness::Lateness;
@@ -166,6 +166,8 @@ pub(crate) struct BeatContent {
     pub lease_ms: u64,
     /// This node's disk accepts no more writes.
     pub storage_failing: bool,
+    /// This node's machine.
+    pub machine: Option<MachineId>,
 }
 
 impl Membership {

@@ -4,7 +4,12 @@ use super::{
     hearsay::Hearsay,
     membership::{Membership, Reach},
 };
-use crate::{generation, member::Identity, message::PeerIdentity, state::MemberState};
+use crate::{
+    generation,
+    member::Identity,
+    message::{MachineId, PeerIdentity},
+    state::MemberState,
+};
 use protocol::{
     electorate::Majority,
     ids::{NodeName, RaftId, Stamp},
@@ -58,6 +63,14 @@ impl<'a> Roster<'a> {
             });
         }
         self.membership.peer(node).and_then(|p| p.identity.clone())
+    }
+
+    /// The machine of a node's current life, as far as known.
+    pub(crate) fn machine_of(&self, node: &NodeName) -> Option<MachineId> {
+        match node == self.me() {
+            true => self.identity.machine,
+            false => self.membership.peer(node)?.beat.as_ref()?.machine,
+        }
     }
 
     /// The last life of a node that fencing should end; a newer one must not be fenced.

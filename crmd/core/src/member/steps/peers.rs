@@ -3,15 +3,80 @@
 
 use crate::{
     attributes::Attribute,
-    command::Command,
+    command::{Command, Severity},
+    generation::is_foreign,
     history,
-    member::{Local, Restraint},
+    member::{Facts, Local, Restraint, findings::Finding, peers::moved_disks},
     message::Message,
 };
 use cib::Element;
 use protocol::{ids::NodeName, level::Level};
+use std::collections::BTreeSet;
 
 impl Local {
+    /// Whether a message is ignored, because it is from a member's disk on another machine (safety.md, 1).
+    pub(crate) fn is_from_moved_disk(&mut self, from: &NodeName, message: &Message) -> bool {
+        let seen = for_moved_disks(&self.facts);
+        let is_foreign = |term| is_foreign(self.facts.raft.term, term);
+        let addresses = self.facts.peer_address_context();
+        match message {
+            // This node's log says nothing about another generation, or about a member whose join it lacks.
+            Message::Position(position) if is_foreign(position.term) => false,
+            Message::Beat(beat) if is_foreign(beat.term) => false,
+            _ if self.greetings.is_replaced(addresses, from) => false,
+            Message::Beat(beat) => {
+                let is_ignored = self.moved_disks.ignores_beat(seen, from, beat);
+                if is_ignored {
+                    // Its other messages must not count as signs of life of the former machine.
+                    self.facts.membership.greeted(from, &beat.stamp.life);
+                }
+                is_ignored
+            }
+            _ => self.moved_disks.ignores(seen, from),
+        }
+    }
+
+    /// The other voters, except those that are heard only from such a machine. Those would get no quorum as the leader.
+    pub(crate) fn other_possible_leaders(&self) -> BTreeSet<NodeName> {
+        let (seen, mut voters) = (
+            for_moved_disks(&self.facts),
+            self.facts.quorum().voter_names(),
+        );
+        voters.retain(|node| node != self.facts.me() && !self.moved_disks.ignores(seen, node));
+        voters
+    }
+
+    /// Forgets the moved disks that were heard before the log was read. Their next heartbeats are judged anew.
+    pub(crate) fn forget_moved_disks(&mut self) {
+        for node in self.moved_disks.mistaken(for_moved_disks(&self.facts)) {
+            let addresses = self.facts.peer_address_context();
+            if !self.greetings.is_replaced(addresses, &node) {
+                self.facts.membership.forget_life(self.facts.ms(), &node);
+            }
+        }
+    }
+
+    /// Takes a person's word that the former machine of a moved disk is off, if the quorum that could record that may need the moved disk.
+    pub(crate) fn takes_word_for_moved_disk(&mut self, node: &NodeName, who: &str) -> bool {
+        let is_taken =
+            !self.facts.has_lease() && self.moved_disks.accept(for_moved_disks(&self.facts), node);
+        if is_taken {
+            let text = format!(
+                "{who} declared the former machine of {node} to be down: accepted, NOT verified"
+            );
+            self.out.log(Severity::Error, text);
+        }
+        is_taken
+    }
+
+    /// The moved disks that wait. Only the coordinator names them, unless there is no quorum.
+    pub(super) fn waiting_moved_disks(&self) -> Vec<Finding> {
+        match self.facts.leads.is_some() || !self.facts.has_lease() {
+            true => self.moved_disks.concerns(for_moved_disks(&self.facts)),
+            false => Vec::new(),
+        }
+    }
+
     /// Publishes the level that this daemon supports.
     pub(crate) fn tell_supported_level(&mut self) {
         self.publish(Attribute::Supports(
@@ -131,5 +196,12 @@ impl Local {
             self.publish(Attribute::PlainMajority(is_plain));
             self.publish(Attribute::KeepsVotes(is_still_pair.then_some(false)));
         }
+    }
+}
+
+fn for_moved_disks(facts: &Facts) -> moved_disks::Observed<'_> {
+    moved_disks::Observed {
+        roster: facts.roster(),
+        log: &facts.state,
     }
 }

@@ -363,6 +363,7 @@ fn a_status_is_that_of_one_membership() {
         incarnation: 2,
         version: String::new(),
         member: stage::member("a", 1),
+        machine: None,
     };
     let mut stage = Stage::new();
     stage.node = crmd_core::Node::create(identity, Default::default(), stage.moment());

@@ -10,7 +10,7 @@ use crmd_core::{
     host::HostEvent,
     input::{AgentOutcome, DeviceSays, ExecStatus, FenceOutcome, HostFinding, Input, ProposeError},
     journal::JournalRecord,
-    message::{Beat, Message, NodeStatus, Order, OrderKind},
+    message::{Beat, MachineId, Message, NodeStatus, Order, OrderKind},
 };
 use protocol::{
     action::AgentAction,
@@ -51,6 +51,8 @@ pub(crate) struct Stage {
     pub(crate) obey: bool,
     /// Life number, boot id and daemon run of each member, if not the first ones.
     pub(crate) lives: BTreeMap<&'static str, (u64, &'static str, u64)>,
+    /// The machines that members name in their heartbeats.
+    pub(crate) machines: BTreeMap<&'static str, MachineId>,
     /// Operations that members do not complete.
     pub(crate) slow: BTreeSet<&'static str>,
     /// Resources that fail to start on this node.
@@ -219,6 +221,7 @@ impl Stage {
             incarnation: 1,
             version: "test".to_owned(),
             member: member("a", 1),
+            machine: None,
         };
         let now = Now {
             mono_ms: 1_000,
@@ -238,6 +241,7 @@ impl Stage {
             deaf: BTreeSet::new(),
             obey: false,
             lives: BTreeMap::new(),
+            machines: BTreeMap::new(),
             slow: BTreeSet::new(),
             failing: BTreeSet::new(),
             stuck: BTreeSet::new(),
@@ -767,6 +771,7 @@ impl Stage {
             lease_ms: if from == self.leader { 2_000 } else { 0 },
             load: 0.0,
             storage_failing: self.other_disks_fail,
+            machine: self.machines.get(from).copied(),
         }
     }
 

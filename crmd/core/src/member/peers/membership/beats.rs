@@ -81,6 +81,7 @@ impl Membership {
             lease_ms: content.lease_ms,
             storage_failing: content.storage_failing,
             load: self.load,
+            machine: content.machine,
         };
         out.push(Command::Send {
             to: to.clone(),

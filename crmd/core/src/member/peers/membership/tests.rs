@@ -30,6 +30,7 @@ fn beat(life: u64, incarnation: u64) -> Beat {
         lease_ms: 0,
         load: 0.0,
         storage_failing: false,
+        machine: None,
     }
 }
 
@@ -62,6 +63,7 @@ fn who_follows_beats_when_its_coordinator_does_and_a_little_later_without_it() {
         stamp: beat(1, 1).stamp,
         lease_ms: 0,
         storage_failing: false,
+        machine: None,
     };
     let beats = |m: &mut Membership, now_ms| {
         let mut out = Vec::new();
