@@ -64,6 +64,8 @@ pub(super) fn cluster_of(cluster: &Cluster, size: usize) -> Result {
         cluster.join(node, "")?;
     }
     alpha.types(DEFAULTS)?;
+    // Only a node that is online can be asked for the address of its BMC.
+    cluster.settle()?;
     let (user, password) = (bmc::USER, bmc::PASSWORD);
     alpha.types(&format!(
         "echo {password} | systole fence setup ipmi -o username={user} -o cipher=3 {PATIENT}"
