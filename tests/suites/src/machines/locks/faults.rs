@@ -1,9 +1,6 @@
 //! The ways in which a node is lost while it holds locks.
 
-use super::{
-    fsck,
-    workload::{Workload, create_spare_files},
-};
+use super::{fsck, workload::Workload};
 use crate::machines::{
     Result,
     cluster::Cluster,
@@ -42,7 +39,7 @@ impl<'c> Victim<'c> {
     ) -> Result<Self> {
         // Only the shared file system is to lose data.
         node.ask("sync -f /")?;
-        create_spare_files(node)?;
+        workload.forbid_new_files(node)?;
         Ok(Self {
             node,
             survivors: cluster.others(node),

@@ -1,7 +1,7 @@
 """Uses a shared file system in a guest.
 
-write DIR NODE...       writes files and counts, and reports each success on the second serial port
-spare DIR COUNT         creates empty files, which this node's writer renames instead of creating new files
+write DIR FLAG NODE...  writes files and counts, and reports each success on the second serial port;
+                        while the file FLAG exists, it renames spare files instead of creating files
 verify DIR RUN:COUNT... prints the files of these runs that are missing or damaged
 rate FILE SECONDS       prints how often a second it can take and release an fcntl lock
 """
@@ -14,6 +14,7 @@ import sys
 import time
 
 NUMBER_BYTES = 20
+SPARE_FILES = 40
 
 
 def content(name: str) -> bytes:
@@ -38,16 +39,20 @@ def spare_folder() -> str:
     return f"spare-{os.uname().nodename}"
 
 
-def spare(words: list[str]) -> None:
-    for _ in range(int(words[0]) - len(os.listdir(spare_folder()))):
-        os.mknod(f"{spare_folder()}/{os.urandom(6).hex()}")
+def provide_file(name: str, may_create: bool) -> bool:
+    """Provides an empty file of this name. Returns False if that needs a spare file, and none is left."""
+    spares = os.listdir(spare_folder())
+    if may_create:
+        for _ in range(SPARE_FILES - len(spares)):
+            os.mknod(f"{spare_folder()}/{os.urandom(6).hex()}")
+        os.mknod(name)
+    elif spares:
+        os.rename(f"{spare_folder()}/{spares[0]}", name)
+    return may_create or bool(spares)
 
 
 def write_file(name: str, folder: int) -> None:
-    spares = os.listdir(spare_folder())
-    if spares:
-        os.rename(f"{spare_folder()}/{spares[0]}", name)
-    with open(name, "wb") as file:
+    with open(name, "r+b") as file:
         file.write(content(name))
         file.flush()
         os.fsync(file.fileno())
@@ -78,9 +83,10 @@ def take_over(claim: int) -> int:
     return run
 
 
-def write(nodes: list[str]) -> None:
+def write(words: list[str]) -> None:
     """Each run holds the lock on its node's claim until it ends, and keeps trying those of the other nodes."""
-    run = int.from_bytes(os.urandom(6), "big")
+    flag, *nodes = words
+    run, files = int.from_bytes(os.urandom(6), "big"), 0
     port = os.open("/dev/ttyS1", os.O_WRONLY | os.O_NOCTTY)
 
     def report(kind: str, number: int) -> None:
@@ -100,8 +106,11 @@ def write(nodes: list[str]) -> None:
                 report("freed", ended)
         if read_number(own) != run:
             report("robbed", number)
-        write_file(f"{run}-{number}", folder)
-        report("file", number)
+        name = f"{run}-{files + 1}"
+        if provide_file(name, may_create=not os.path.exists(flag)):
+            write_file(name, folder)
+            files += 1
+            report("file", files)
         report("count", increment(counter))
         time.sleep(1)
 
@@ -133,7 +142,7 @@ def main(verb: str, path: str, *words: str) -> None:
     if not os.path.ismount(path):
         sys.exit(f"nothing is mounted on {path}")
     os.chdir(path)
-    {"write": write, "spare": spare, "verify": verify}[verb](list(words))
+    {"write": write, "verify": verify}[verb](list(words))
 
 
 if __name__ == "__main__":

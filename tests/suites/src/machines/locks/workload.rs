@@ -19,12 +19,13 @@ use std::{
 const PROGRAM: &str = include_str!("workload.py");
 const RUN: &str = "/usr/bin/python3 -S /root/workload.py";
 const RATE_SECONDS: u32 = 5;
-/// A writer needs at most one new file a second.
-const SPARE_FILES: u32 = 40;
+/// While a node has this file, its writer creates no files. A boot removes it.
+const NO_NEW_FILES: &str = "/run/no-new-files";
 
 /// Installs the unit `writer`.
 pub(super) fn install(node: &Guest) -> Result {
-    let unit = format!("[Service]\nExecStart={RUN} write {DIRECTORY} alpha beta gamma");
+    let unit =
+        format!("[Service]\nExecStart={RUN} write {DIRECTORY} {NO_NEW_FILES} alpha beta gamma");
     node.ask(&format!(
         "cat >/root/workload.py <<'END'\n{PROGRAM}END\n\
          echo '{unit}' >/etc/systemd/system/writer.service && mkdir -p {DIRECTORY} && sync"
@@ -32,13 +33,9 @@ pub(super) fn install(node: &Guest) -> Result {
     .map(drop)
 }
 
-/// Creates the files that the node's writer needs next, so that a fault does not hit the writer while it creates one.
-///
-/// GFS2 reserves the block of a new file in one transaction, waits for a lock, and fills the block in a second transaction. A node that is
-/// lost between the two leaves an unused block, which `fsck.gfs2` reports.
-pub(super) fn create_spare_files(node: &Guest) -> Result {
-    node.ask(&format!("{RUN} spare {DIRECTORY} {SPARE_FILES}"))
-        .map(drop)
+/// Takes back [`Workload::forbid_new_files`] for a node that was not lost after all.
+pub(in crate::machines) fn allow_new_files(node: &Guest) -> Result {
+    node.ask(&format!("rm {NO_NEW_FILES}")).map(drop)
 }
 
 /// Returns how often a second the node takes and releases the lock on a file.
@@ -125,11 +122,25 @@ impl<'c> Workload<'c> {
         let so_far = self.nodes.iter().map(|(node, _)| self.counts(node));
         let so_far = so_far.collect::<Result<Vec<_>>>()?;
         for ((node, _), before) in self.nodes.iter().zip(so_far) {
-            until(&format!("{} writes", node.name), || {
-                ensure(self.counts(node)?.len() > before.len() + 1, "it does not")
-            })?;
+            self.counts_twice_after(node, before.len())?;
         }
         Ok(())
+    }
+
+    fn counts_twice_after(&self, node: &Guest, before: usize) -> Result {
+        until(&format!("{} writes", node.name), || {
+            ensure(self.counts(node)?.len() > before + 1, "it does not")
+        })
+    }
+
+    /// Has the node's writer create no more files in this boot, and waits until it has synced the last one. The writer then renames and
+    /// fills spare files. If those run out, it only counts.
+    ///
+    /// GFS2 reserves the block of a new file, fills that block and links it in three transactions. If the node is lost while its journal
+    /// has only the first, `fsck.gfs2` finds an invalid inode, and therefore wrong totals. With the first two, it finds an unlinked inode.
+    pub(super) fn forbid_new_files(&self, node: &Guest) -> Result {
+        node.ask(&format!("touch {NO_NEW_FILES}"))?;
+        self.counts_twice_after(node, self.counts(node)?.len())
     }
 
     /// Returns the latest run of a node's writer.

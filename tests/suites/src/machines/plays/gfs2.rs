@@ -8,7 +8,7 @@ use crate::machines::{
     locks::{
         self, DIRECTORY, MANAGER,
         faults::{Victim, follower},
-        workload::Workload,
+        workload::{Workload, allow_new_files},
     },
     play::{Expected, Stage},
     repeat::{ensure, until},
@@ -227,6 +227,7 @@ fn kernel_cut(stage: &mut Stage, workload: &Workload) -> Result<Expected> {
         stage.check(what, members.len() == 2, victim.node.name);
         node.types("nft delete table ip cut")?;
     }
+    on_each(&victim.survivors, allow_new_files)?;
     victim.is_replaced()?;
     victim.returns()?;
     Ok(victim.shot())
