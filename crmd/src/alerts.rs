@@ -8,6 +8,7 @@ mod timestamp;
 mod user;
 
 use crate::threads;
+use cib::store::{Revealed, reveal};
 use crmd_core::alerts::Call;
 use jiff::ZonedDateTime;
 use process::{Canceller, End, Finished, Group, Program, SpawnError, leftover};
@@ -15,6 +16,7 @@ use queue::Queue;
 pub(crate) use queue::{Count, Limits};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError},
     time::Duration,
 };
@@ -43,6 +45,8 @@ struct Inner {
     /// Name of the user that agents run as.
     user: String,
     run_as: OnceLock<RunAs>,
+    /// Where the files of secret parameters are.
+    secrets_dir: PathBuf,
     state: Mutex<State>,
     /// There is something to start, or the daemon is stopping.
     wake: Notify,
@@ -65,12 +69,19 @@ struct State {
 impl Alerts {
     /// Creates the queue. `user`: the user that agents run as; `life`: this boot; `again`: an earlier run of the daemon
     /// in this boot may have left agents running, which get their usual time-out from now on.
-    pub(crate) fn new(limits: Limits, user: &str, life: &str, again: bool) -> Self {
+    pub(crate) fn new(
+        limits: Limits,
+        user: &str,
+        secrets_dir: PathBuf,
+        life: &str,
+        again: bool,
+    ) -> Self {
         let alerts = Self(Arc::new(Inner {
             mark: format!("{life}/alert"),
             leftovers: OnceLock::new(),
             user: user.to_owned(),
             run_as: OnceLock::new(),
+            secrets_dir,
             state: Mutex::new(State {
                 queue: Queue::new(limits),
                 running: BTreeMap::new(),
@@ -211,7 +222,12 @@ impl Alerts {
 
     async fn start(&self, call: Call) {
         let run_as = self.0.run_as.get_or_init(|| RunAs::find(&self.0.user));
-        let running = match run_as.program(&call.path, &call.environment) {
+        // A missing secret keeps its reference, and the status names it. The agent may reach somebody without it.
+        let revealed = reveal(&self.0.secrets_dir, &call.alert, &call.environment);
+        let environment = revealed
+            .as_ref()
+            .map_or(&call.environment, |it| &it.parameters);
+        let running = match run_as.program(&call.path, environment) {
             Ok(program) => self.equipped(program, &call).start().await,
             Err(error) => Err(error),
         };
@@ -229,7 +245,7 @@ impl Alerts {
             let finished = running.wait().await;
             alerts.state().running.remove(&number);
             if let Ok(finished) = finished {
-                alerts.finished(&call, &finished);
+                alerts.finished(&call, revealed.as_ref(), &finished);
             }
         });
     }
@@ -254,9 +270,10 @@ impl Alerts {
         }
     }
 
-    fn finished(&self, call: &Call, finished: &Finished) {
+    fn finished(&self, call: &Call, revealed: Option<&Revealed>, finished: &Finished) {
         let alert = &call.alert;
-        let output = [finished.stderr.text(), finished.stdout.text()].join(" ");
+        let mut output = [finished.stderr.text(), finished.stdout.text()].join(" ");
+        revealed.iter().for_each(|it| it.hide_in(&mut output));
         let given = call
             .environment
             .iter()

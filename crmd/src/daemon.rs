@@ -769,6 +769,7 @@ impl Start<'_> {
         Alerts::new(
             limits,
             &settings.user,
+            self.config.paths.secrets_dir(),
             &self.life.id,
             self.hello.incarnation > 1,
         )

@@ -77,7 +77,7 @@ pub(crate) async fn tell(own: NodeName, dir: PathBuf, client: Client) {
     }
 }
 
-/// The secrets that resources may need on this node.
+/// The secrets that resources and alerts may need on this node.
 fn needed(document: &Element, own: &str) -> Vec<Needed> {
     let section = |name| document.child("configuration").and_then(|c| c.child(name));
     let is_banned = |id: &str| {
@@ -90,10 +90,8 @@ fn needed(document: &Element, own: &str) -> Vec<Needed> {
         })
     };
     let mut needed = Vec::new();
-    for resource in section("resources")
-        .into_iter()
-        .flat_map(Element::descendants)
-    {
+    let owners = ["resources", "alerts"].into_iter().filter_map(section);
+    for resource in owners.flat_map(Element::descendants) {
         // Whether a set with a rule applies here is not known.
         let sets = resource.children_named("instance_attributes");
         let pairs = sets.flat_map(|set| {

@@ -7,7 +7,10 @@ mod earlier;
 mod protections;
 mod standing;
 
-use crate::report::{self, Report};
+use crate::{
+    report::{self, Report},
+    stash::Stash,
+};
 use baseline::Shown;
 use change::{Change, Consent, Origin, Reach};
 use cib::Element;
@@ -138,7 +141,7 @@ impl File {
             .map(|original| Shown::of(&cluster, &original))
             .or(shown)
             .map(|shown| shown.at(&self.file));
-        Ok(Change::to(wanted, present, &Origin::File(shown), reach))
+        Change::to_file(wanted, present, shown, reach, Stash::of(source))
     }
 
     fn diff(&self, report: &mut Report) -> Result<u8, Failure> {

@@ -42,6 +42,7 @@ mod scope;
 pub mod selinux;
 pub mod service;
 mod slow_stops;
+mod stash;
 mod table;
 mod task_process;
 mod tasks;

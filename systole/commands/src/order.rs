@@ -16,6 +16,7 @@ use crate::{
     interruption::{self, Notices},
     merge,
     report::Report,
+    stash::Stash,
     validation,
 };
 pub(crate) use checks::{Checks, new_advice, new_risks};
@@ -96,6 +97,8 @@ pub(crate) struct Order {
     before: Element,
     /// The document that the change makes, if that is known beforehand.
     after: Option<Element>,
+    /// The command's secrets. An agent that judges the change needs those that no node has yet.
+    pub(crate) stash: Stash,
     /// What [`Self::carry_out`] does. It is empty if the command makes the change itself.
     steps: Vec<Step>,
     pub(crate) checks: Checks,
@@ -112,6 +115,7 @@ impl Order {
         let predictable = after.as_ref().filter(|_| !source.is_partial());
         Self {
             before: before.clone(),
+            stash: Stash::default(),
             steps: Vec::new(),
             checks: after
                 .as_ref()
@@ -207,7 +211,8 @@ impl Order {
         let Some(after) = self.after.as_ref().filter(|_| asks_agents) else {
             return Ok(());
         };
-        let rejected = validation::rejected_changes(&self.before, after, &source.own_node());
+        let [before, after] = [&self.before, after].map(|it| self.stash.revealed(it));
+        let rejected = validation::rejected_changes(&before, &after, &source.own_node());
         report.list("problems", "PROBLEMS", &rejected);
         if rejected.is_empty() {
             Ok(())

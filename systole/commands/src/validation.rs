@@ -41,7 +41,10 @@ pub(crate) fn objection(
         .ok()?
         .block_on(runner.run(&action, |_, _| {}));
     let said = [&outcome.reason, &outcome.stderr].map(|text| text.lines().next_back());
-    let reason = said.into_iter().flatten().next().map(str::to_owned);
+    let given = action.parameters.iter();
+    let given = given.map(|(name, value)| (name.as_str(), value.as_str()));
+    let reason = said.into_iter().flatten().next();
+    let reason = reason.map(|text| cib::secrets::hidden_in(text, given));
     let is_fine = [0, i32::from(exit::UNIMPLEMENTED)].contains(&outcome.rc);
     (!is_fine).then(|| Objection {
         rc: outcome.rc,

@@ -16,6 +16,7 @@ pub mod moves;
 mod next_start;
 mod no_primary;
 pub mod operation_input;
+pub mod passwords;
 mod readers;
 mod redis;
 mod reports;

@@ -23,6 +23,7 @@ mod lost_voters;
 mod monitors;
 mod network;
 mod pair;
+mod passwords;
 pub mod pauses;
 pub mod pending;
 mod problems;
@@ -742,6 +743,8 @@ impl Answer {
             network::elsewhere(if links.is_empty() { "" } else { own }, down_links);
         problems.extend(links_elsewhere.iter().map(DownLink::problem));
         problems.extend(live.into_iter().flat_map(network::unused));
+        let (exposed_passwords, plain_passwords) = passwords::problem_or_note(cib);
+        problems.extend(exposed_passwords);
         problems.extend(rolling);
         problems.extend(problems::other_nodes(cib, view, &cluster));
         problems.extend(services.failed_before);
@@ -815,6 +818,7 @@ impl Answer {
         notes.extend(fencing::notes(cib, settled, cluster.quorum));
         notes.extend(copies::notes(&reported));
         notes.extend(checks::note(cib));
+        notes.extend(plain_passwords);
         notes.extend(converted::note(cib));
         notes.extend(split_address::notes(view));
         notes.extend(connections::notes(view));

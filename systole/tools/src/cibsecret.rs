@@ -14,6 +14,7 @@ use client::{
     output::Output,
     source::{Source, of_daemon},
 };
+use diagnosis::passwords;
 use proto::fencing::KeepRequest;
 use protocol::{disclosure::Disclosure, request::Request};
 use scheduler::view::View;
@@ -26,7 +27,7 @@ use std::{
     process::ExitCode,
 };
 
-/// Keeps sensitive parameters of resources and fence devices out of the configuration.
+/// Keeps sensitive parameters of resources, fence devices and alerts out of the configuration.
 ///
 /// The value goes into a file on every member, and on the remote nodes that may need it, that only root can read; the configuration has a hash of it. Nodes that are down get
 /// the file when they return. Like any changed parameter, a new value restarts or reloads the resource.
@@ -66,7 +67,7 @@ enum Verb {
 
 #[derive(Debug, Args)]
 struct Parameter {
-    /// The id of the resource.
+    /// The id of the resource, the alert or the recipient.
     resource: String,
     /// The name of the parameter.
     name: String,
@@ -128,11 +129,12 @@ impl Tool for Arguments {
 
 impl Parameter {
     fn owner<'a>(&self, document: &'a Element) -> Result<&'a Element, Failure> {
-        let resources = document
-            .child("configuration")
-            .and_then(|c| c.child("resources"));
-        let found = resources.and_then(|all| all.find_id(&self.resource));
-        let found = found.filter(|e| matches!(e.name(), "primitive" | "template"));
+        let configuration = document.child("configuration");
+        let mut sections = passwords::SECTIONS
+            .iter()
+            .filter_map(|it| configuration?.child(it));
+        let found = sections.find_map(|all| all.find_id(&self.resource));
+        let found = found.filter(|e| passwords::can_have_secrets(e));
         found.ok_or_else(|| {
             Failure::no_such(format!(
                 "there is no primitive resource '{}'",
@@ -185,17 +187,22 @@ impl Parameter {
         };
         let (set, pair) =
             present.map_or_else(made, |(set, pair)| (set.to_owned(), pair.to_owned()));
+        let owner = self.owner(document)?;
+        let section = match passwords::is_of_alerts(owner) {
+            true => "alerts",
+            false => "resources",
+        };
         let pair = Element::new("nvpair").with_attr("id", pair);
         let Some(value) = value else {
-            return Ok(Operation::new(Action::Delete, Some(pair)).in_section("resources"));
+            return Ok(Operation::new(Action::Delete, Some(pair)).in_section(section));
         };
         let pair = pair.with_attr("name", &self.name).with_attr("value", value);
         let set = Element::new("instance_attributes")
             .with_attr("id", set)
             .with_child(pair);
-        let owner = Element::new(self.owner(document)?.name()).with_attr("id", &self.resource);
+        let owner = Element::new(owner.name()).with_attr("id", &self.resource);
         let mut edit =
-            Operation::new(Action::Modify, Some(owner.with_child(set))).in_section("resources");
+            Operation::new(Action::Modify, Some(owner.with_child(set))).in_section(section);
         edit.allow_create = true;
         Ok(edit)
     }
@@ -211,6 +218,7 @@ struct Cluster {
     absent: BTreeSet<String>,
     /// The remote nodes, which get only the secrets of what may run or be probed there.
     remotes: BTreeSet<String>,
+    feature_level: Option<u32>,
 }
 
 impl Cluster {
@@ -218,7 +226,8 @@ impl Cluster {
         let mut source = Source::from_environment()?;
         let daemon = source.live()?;
         let dir = daemon.config().paths.secrets_dir();
-        let members = daemon.view().map_err(of_daemon)?.members;
+        let view = daemon.view().map_err(of_daemon)?;
+        let members = view.members;
         let names = |is_here| {
             members
                 .iter()
@@ -234,6 +243,7 @@ impl Cluster {
             nodes: names(true).collect(),
             absent: names(false).collect(),
             document: source.document()?,
+            feature_level: view.feature_level,
             source,
             dir,
         })
@@ -270,6 +280,15 @@ impl Cluster {
 
     /// The file of an earlier value stays: the resource is stopped with it, and somebody may restore an earlier configuration.
     fn set(&mut self, parameter: &Parameter, value: &str) -> Result<(), Failure> {
+        let level = passwords::LEVEL_FOR_ALERTS;
+        if passwords::is_of_alerts(parameter.owner(&self.document)?)
+            && self.feature_level < Some(level)
+        {
+            let text = format!(
+                "an alert can have a secret parameter only from feature level {level} on, because an older node would not read it: see `systole cluster status`"
+            );
+            return Err(Failure::new(exit::UNSAFE, text));
+        }
         let before = parameter.value(&self.document).ok();
         let is_ours = before.is_some_and(|before| Secret::of(&parameter.name, before).is_some());
         if is_ours && self.secret(parameter).is_ok_and(|known| known == value) {

@@ -10,6 +10,7 @@ use crate::{
     merge,
     order::{Manner, Order},
     report::Report,
+    stash::{self, Stash},
 };
 use cib::{
     Element, Version, describe,
@@ -97,9 +98,44 @@ pub(super) struct Change {
     records: [Applied; 2],
     is_past: bool,
     reach: Reach,
+    stash: Stash,
 }
 
 impl Change {
+    /// The change to the configuration in a file, with references in place of the secrets that the file brings.
+    ///
+    /// # Errors
+    /// No references can be made.
+    pub(super) fn to_file(
+        wanted: &Element,
+        before: Element,
+        shown: Option<Shown>,
+        reach: Reach,
+        mut stash: Stash,
+    ) -> Result<Self, Failure> {
+        let nothing = Element::new("configuration");
+        let present = before.child("configuration").unwrap_or(&nothing);
+        let known = Applied::read(present).base(shown.as_ref());
+        let ours = merge::base_of(wanted);
+        let secret = protections::keys(present, wanted, true);
+        // The file has had these in clear text, and the cluster's values win. With a reference, they would seem to have been edited.
+        let mut unedited = BTreeSet::new();
+        merge::visit(wanted, &mut |key, _, element| {
+            let yields = reach == Reach::Own || reach != Reach::Everything && secret.contains(&key);
+            unedited.extend(
+                element
+                    .id()
+                    .filter(|_| yields && known.get(&key) == ours.get(&key)),
+            );
+        });
+        let mut sealed = wanted.clone();
+        stash.seal(&before, &mut sealed, |it| !unedited.contains(it.id))?;
+        Ok(Self {
+            stash,
+            ..Self::to(&sealed, before, &Origin::File(shown), reach)
+        })
+    }
+
     pub(super) fn to(wanted: &Element, before: Element, origin: &Origin, reach: Reach) -> Self {
         let nothing = Element::new("configuration");
         let present = before.child("configuration").unwrap_or(&nothing);
@@ -134,6 +170,7 @@ impl Change {
             records: [record, past_record.unwrap_or(new_record)],
             is_past: matches!(origin, Origin::Past),
             reach,
+            stash: Stash::default(),
             before,
             merged,
         }
@@ -205,9 +242,16 @@ impl Change {
                 failure
             },
         )?;
-        let missing = missing_secrets(source, &after, coming);
+        let new = self.stash.files();
+        let coming = Vec::from_iter(new.iter().map(String::as_str).chain(coming.iter().copied()));
+        let mut missing = missing_secrets(source, &after, &coming);
+        if !self.is_past && !source.is_file() {
+            missing.extend(stash::exposed(&self.before, &after));
+            self.stash.tell_of_the_rest(&self.before, &after, report);
+        }
         let mut order = Order::between(source, &self.before, (!self.is_empty()).then_some(after));
         order.checks.problems.extend(missing);
+        order.stash = self.stash.clone();
         if self.is_past {
             order.checks.tolerate_slips();
         }
@@ -274,7 +318,7 @@ impl Change {
         let write = |source: &mut Source, report: &mut Report| {
             let undo =
                 super::earlier::kept_as(&self.before, source).unwrap_or_else(|| self.version());
-            self.write(source)?;
+            self.stash.around(source, |source| self.write(source))?;
             if !source.is_file() {
                 report.line(&format!("To undo it: systole config rollback --to {undo}"));
             }
@@ -453,7 +497,7 @@ fn missing_secrets(source: &mut Source, after: &Element, coming: &[&str]) -> Vec
         !coming.contains(&&**file) && found.is_err_and(|e| e.kind() == io::ErrorKind::NotFound)
     };
     let owners = after.descendants();
-    let owners = owners.filter(|e| matches!(e.name(), "primitive" | "template"));
+    let owners = owners.filter(|e| diagnosis::passwords::can_have_secrets(e));
     let missing = owners.flat_map(|owner| {
         let pairs = crate::configuration::pairs(owner, "instance_attributes");
         let pairs = pairs.filter(|(name, value)| {

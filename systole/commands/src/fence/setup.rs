@@ -11,7 +11,7 @@ mod undo;
 mod without_quorum;
 
 use super::{check, evaluation};
-use crate::report::Report;
+use crate::{report::Report, stash::Stash};
 use clap::Args;
 use client::{
     Failure, exit,
@@ -102,7 +102,8 @@ impl Setup {
             (None, false) => without_quorum::device_of(&source.document()?, kind, self.id(kind))?,
             _ => self.id(kind),
         };
-        let present = device::present(&source.document()?, &id);
+        let revealed = Stash::of(&mut source).revealed(&source.document()?);
+        let present = device::present(&revealed, &id);
         let mut given = present.clone();
         if self.new_password {
             given.retain(|name, _| !device::holds_secret(name));

@@ -33,6 +33,13 @@ pub(super) fn of_resources(document: &Element, report: &mut Report) {
             report.about(format!("{name} of {id}"), (Fate::Changed, text));
         }
     }
+    for it in diagnosis::passwords::in_clear(document) {
+        let text = "this secret is in the file in clear text; 'cibsecret stash' moves it out of the new cluster's configuration";
+        report.about(
+            format!("{} of {}", it.name, it.owner_id()),
+            (Fate::Changed, text),
+        );
+    }
 }
 
 /// `text`: the content of one of [`SETTINGS`]. The values are not shown, because they may be secret.

@@ -20,6 +20,7 @@ use crate::{
     progress::Progress,
     report::Report,
     scope::Scope,
+    stash::Stash,
 };
 use cib::Element;
 use clap::Args;
@@ -56,7 +57,10 @@ impl Add {
         let (name, template) = self.wish.complete(report)?;
         let document = source.document()?;
         let mut new = template::make(&name, template, &self.wish, &document)?;
-        if repetition::is_carried_out((&name, template), &self.wish, &new, &document)? {
+        let mut stash = Stash::of(&mut source);
+        let mut repeated = new.clone();
+        stash.clone().seal(&document, &mut repeated, |_| true)?;
+        if repetition::is_carried_out((&name, template), &self.wish, &repeated, &document)? {
             let service = Service::of(&name, &document, &View::of(&document, time::now_s()));
             report.set("service", json!(service));
             report.line(&format!("{name} is unchanged. It {}.", service.state()));
@@ -121,7 +125,10 @@ impl Add {
         if let Some(adoption) = &adoption {
             adopt(adoption, &mut new, report)?;
         }
-        if chooses_later || adoption.is_some() {
+        let checked = new.clone();
+        stash.seal(&document, &mut new, |_| true)?;
+        stash.tell_of_the_rest(&document, &new, report);
+        if chooses_later || adoption.is_some() || new != checked {
             report.set("configuration", json!(new.to_xml()));
             future = document.clone();
             config::merge(future.child_or_insert("configuration"), &new);
@@ -133,7 +140,7 @@ impl Add {
         }
         let add = |source: &mut Source, report: &mut Report| {
             options.iter().try_for_each(|step| step.apply(source))?;
-            write(source, &new, password.as_ref(), report)?;
+            write(source, &new, password.as_ref(), stash, report)?;
             report.set("added", json!(true));
             report.set("changed", json!(true));
             match source.is_file() {
@@ -226,17 +233,17 @@ impl Add {
     }
 }
 
-/// Adds the service to the configuration, after the nodes have got its password.
+/// Adds the service to the configuration, after the nodes have got its secrets.
 fn write(
     source: &mut Source,
     new: &Element,
     password: Option<&Password>,
+    mut stash: Stash,
     report: &Report,
 ) -> Result<(), Failure> {
     let merge =
         |source: &mut Source, new: &Element| config::change(source, |it| config::merge(it, new));
     match password {
-        None => merge(source, new),
         Some(password) if source.is_file() => {
             merge(source, &password.in_plain_text(new))?;
             report.line(&format!(
@@ -245,11 +252,9 @@ fn write(
             ));
             Ok(())
         }
-        Some(password) => {
-            password.store(source)?;
-            merge(source, new)?;
-            // Until now, `cibsecret prune` could take the password for unused.
-            password.store(source)
+        generated => {
+            generated.iter().for_each(|it| stash.insert(it.sealed()));
+            stash.around(source, |source| merge(source, new))
         }
     }
 }

@@ -5,12 +5,7 @@
 use super::settings::{self, PARAMETERS};
 use crate::{configuration as config, inspection::database};
 use cib::{Element, secrets::Secret};
-use client::{
-    Failure, exit,
-    fencing::Fencing,
-    source::{Source, of_daemon},
-};
-use proto::fencing::KeepRequest;
+use client::{Failure, exit};
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 /// MariaDB's replication takes at most 32 characters.
@@ -76,35 +71,8 @@ impl Password {
         format!("cibsecret stash {} {}", self.primitive, self.parameter)
     }
 
-    /// Gives the password to all members that run. Any other member fetches it when it returns.
-    pub(super) fn store(&self, source: &mut Source) -> Result<(), Failure> {
-        let members = source.live()?.view().map_err(of_daemon)?.members;
-        let members = members.iter().filter(|it| it.is_here() && !it.is_remote());
-        let (secret, content) = self.sealed();
-        let request = KeepRequest {
-            name: secret.file(),
-            secret: content.into(),
-            nodes: members.map(|it| it.node.to_string()).collect(),
-            remove: false,
-        };
-        let kept = Fencing::connect().and_then(|mut daemon| daemon.keep(request));
-        match kept
-            .map_err(of_daemon)?
-            .iter()
-            .find(|it| !it.problem.is_empty())
-        {
-            Some(failed) => Err(Failure::new(
-                exit::ERROR,
-                format!(
-                    "cannot store the password of {} on {}: {}",
-                    self.primitive, failed.node, failed.problem
-                ),
-            )),
-            None => Ok(()),
-        }
-    }
-
-    fn sealed(&self) -> (Secret, String) {
+    /// Returns the reference, and the content of its file.
+    pub(super) fn sealed(&self) -> (Secret, String) {
         Secret::seal(self.parameter, &self.value, &self.salt)
     }
 

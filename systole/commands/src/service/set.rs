@@ -16,6 +16,7 @@ use crate::{
     instances,
     order::{Manner, Order},
     report::Report,
+    stash::Stash,
 };
 use cib::{Element, describe, options::resource::MIGRATION_THRESHOLD, suggest};
 use clap::{ArgGroup, Args};
@@ -87,7 +88,9 @@ impl Set {
         let mut source = Source::from_environment()?;
         let before = source.document()?;
         let subject = Subject::find(&before, &self.name)?;
-        let mut after = before.clone();
+        let mut stash = Stash::of(&mut source);
+        let revealed = stash.revealed(&before);
+        let mut after = revealed.clone();
         let view = View::of_status(&before, time::now_s());
         if !source.is_file() && before.attr("have-quorum") == Some("0") {
             let text = "nothing was changed: this node has no quorum\nTo see why: systole status";
@@ -105,6 +108,8 @@ impl Set {
             }
             routes::record_running(configuration, &before, &self.name);
         }
+        let edited = after.clone();
+        stash.seal(&before, &mut after, |_| true)?;
         unfit.extend(postponed_restarts(&view, &before, &after));
         report.list(
             "changes",
@@ -116,11 +121,20 @@ impl Set {
             return Ok(exit::OK);
         }
         if !(self.force || source.is_file() || source.is_partial()) {
-            unfit.extend(check::trial(&mut source, &before, &after)?);
+            let [mut old, mut new] = [revealed.clone(), edited.clone()];
+            // The trial goes to remote nodes too, which are spared only the secrets that can be recognised.
+            for document in [&mut old, &mut new] {
+                stash
+                    .clone()
+                    .seal(&before, document, |it| !it.is_in_clear())?;
+            }
+            unfit.extend(check::trial(&mut source, &old, &new)?);
         }
         let mut order = Order::between(&source, &before, Some(after.clone()));
         order.checks.problems.extend(unfit);
-        let new_settings = Change::between(&before, &after, &subject);
+        stash.tell_of_the_rest(&before, &after, report);
+        order.stash = stash;
+        let new_settings = Change::between(&revealed, &edited, &subject);
         new_settings.judge(&mut order, self.no_restart);
         let stopping = order
             .forecast
@@ -139,8 +153,8 @@ impl Set {
         )? {
             return Ok(exit::OK);
         }
-        let write =
-            |source: &mut Source, _: &mut Report| config::send_difference(source, &before, &after);
+        let send = |source: &mut Source| config::send_difference(source, &before, &after);
+        let write = |source: &mut Source, _: &mut Report| order.stash.around(source, send);
         if let Some((document, view)) =
             order.act(&mut source, &self.manner, report, write, |_| Goal::Reached)?
         {

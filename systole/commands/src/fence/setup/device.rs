@@ -1,5 +1,6 @@
 //! Finds out which parameters a type of fence device takes, and writes the device into the configuration.
 
+use crate::stash::Stash;
 use crate::{configuration, fence::device_pause};
 use cib::{
     Element,
@@ -230,10 +231,16 @@ pub(super) fn write(
     if present.is_none() && !configuration::has_default(&document, FAILURE_TIMEOUT.name) {
         set_meta(&mut device, FAILURE_TIMEOUT.name, RETRY_AFTER);
     }
-    if present == Some(&device) {
+    let mut stash = Stash::of(source);
+    let resources = Element::new("resources").with_child(device);
+    let mut new = Element::new("configuration").with_child(resources);
+    stash.seal(&document, &mut new, |_| true)?;
+    let device = new.find_id(id);
+    if present == device {
         return Ok(false);
     }
-    source.apply(&Operation::new(action, Some(device)).in_section("resources"))?;
+    let operation = Operation::new(action, device.cloned()).in_section("resources");
+    stash.around(source, |source| source.apply(&operation))?;
     Ok(true)
 }
 
