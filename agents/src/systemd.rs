@@ -18,6 +18,7 @@ mod machine;
 mod manager;
 mod record;
 mod server;
+mod stall;
 mod stop;
 mod unit;
 
@@ -100,7 +101,7 @@ impl Operation {
             if self.request.verb == Verb::Adopt {
                 drop_ins::adopt(self, &unit);
             }
-            return Ok(());
+            return stall::failure(self, &unit).map_or(Ok(()), |text| Err(text.into()));
         };
         let has_ended = unit.is("deactivating")
             || unit.is("failed")

@@ -8,6 +8,7 @@ use super::{
     hang, health,
     machine::{self, Local},
     manager::{CLUSTER, Job},
+    stall,
     unit::{Unit, list},
 };
 use crate::call::Failure;
@@ -33,6 +34,7 @@ pub(super) fn run(operation: &Operation) -> Result<(), Failure> {
     let is_lost = health::loss(operation, &unit).is_some_and(|it| it.unit == name);
     let expects_server = is_lost && machine::read_record(operation, name).is_proven();
     hang::watch(operation, &unit);
+    stall::forget(operation);
     loop {
         close(operation, &triggers);
         let stopped = manager.run(job, name);

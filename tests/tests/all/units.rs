@@ -6,6 +6,7 @@
 
 mod daemons;
 mod guards;
+mod stalls;
 
 use std::{
     fs,
