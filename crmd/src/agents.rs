@@ -16,6 +16,8 @@ use crate::{
     journal::{ExecGroup, Journal, Unfinished},
     machine::SimulatedAgents,
     remains::{self, Remains},
+    safeguards::Safeguards,
+    tasks::TaskRunner,
 };
 use crmd_core::{
     command::ExecId,
@@ -49,6 +51,7 @@ pub(crate) struct Agents {
     observers: copies::Observers,
     units: units::UnitWatcher,
     guards: Guards,
+    safeguards: Safeguards,
     servers: servers::ServerWatcher,
     tracker: tracking::Tracker,
     held: HeldAddresses,
@@ -88,6 +91,7 @@ impl Agents {
         let records_dir = paths.run_dir.join("found-servers");
         Self {
             tracker: tracking::Tracker::new(paths.agents_state_dir(), records_dir, &life.id),
+            safeguards: Safeguards::new(TaskRunner::new(&runner)),
             runner,
             devices,
             units: units::UnitWatcher::start(events.clone()),
@@ -106,6 +110,11 @@ impl Agents {
     /// The addresses that have been started here, as far as their connections are to be listed.
     pub(crate) fn held_addresses(&self) -> HeldAddresses {
         self.held.clone()
+    }
+
+    /// What corrects the settings of servers around their starts and stops.
+    pub(crate) fn safeguards(&self) -> Safeguards {
+        self.safeguards.clone()
     }
 
     /// Searches for the servers of the resources that ran before this daemon did. An earlier release has started them in no control group.
@@ -167,6 +176,7 @@ impl Agents {
         };
         let mut ordered = to_runner(action.clone(), mark(&self.life, exec));
         self.guards.before(&ordered).await;
+        self.safeguards.before(&mut ordered).await;
         let tracked = self.tracker.resource(&self.runner, &ordered);
         if let Some(tracked) = &tracked {
             tracked.before(&mut ordered).await;
@@ -191,6 +201,7 @@ impl Agents {
                 let _ = self.events.send(Event::ProcessesEnded { exec, processes });
             }
         }
+        self.safeguards.after(&ordered, &outcome).await;
         hide_secrets(&ordered, &mut outcome);
         self.observers.after(&self.runner, &action, outcome.rc);
         self.servers.after(&self.runner, &action, &self.events);

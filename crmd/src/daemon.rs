@@ -424,6 +424,17 @@ impl Start<'_> {
             remembered: crate::schedule::Remembered::default(),
             events: self.events.clone(),
         };
+        if self.machine.agents.is_none() {
+            let (own, safeguards) = (
+                self.config.node.name.as_str().into(),
+                effects.agents.safeguards(),
+            );
+            servers.push(process::spawn(crate::rechecks::run(
+                own,
+                safeguards,
+                client.clone(),
+            )));
+        }
         effects.agents.find_servers(&started);
         let lists = ListSender {
             own: self.config.node.name.as_str().into(),

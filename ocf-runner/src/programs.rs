@@ -28,7 +28,29 @@ enum ProgramFact {
     HasPidFile(&'static str),
     /// The pattern of the path of the configuration that names this pid file.
     ConfiguresPidFile(&'static str),
+    /// This agent, unit or program runs a server whose own settings can lose data.
+    Runs(Server),
 }
+
+/// A server that the cluster does not configure, and whose settings can lose writes or locks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Server {
+    /// A mirrored disk.
+    Drbd,
+    /// NFS-Ganesha.
+    Ganesha,
+    /// The kernel's NFS server, run by an agent.
+    NfsAgent,
+    /// One export of the kernel's NFS server.
+    NfsExport,
+    /// The kernel's NFS server, run by its unit.
+    NfsUnit,
+    /// A virtual machine of libvirt.
+    VirtualMachine,
+}
+
+/// The private node attribute in which a node lists the unsafe settings of such servers.
+pub const UNSAFE_SETTINGS: &str = "systole-unsafe-settings";
 
 /// Each row has names of agents, units or processes, separated by spaces, and the facts about them. If a name is in several rows, the facts
 /// of all those rows apply. A final `*` stands for any ending.
@@ -72,6 +94,13 @@ const TABLE: &[(&str, &[ProgramFact])] = &[
     ("VirtualDomain Xen vmware ManageVE lxc docker docker-compose podman podman-compose rkt", &[IsUntracked]),
     ("libvirtd virtqemud dockerd containerd", &[ManagesGuests, IsSharedHelper]),
     ("qemu-system-* qemu-kvm kvm firecracker conmon containerd-shim lxc-start systemd-nspawn", &[IsGuest]),
+    // Settings that can lose data.
+    ("drbd", &[Runs(Server::Drbd)]),
+    ("nfs-ganesha ganesha.nfsd", &[Runs(Server::Ganesha)]),
+    ("nfsserver", &[Runs(Server::NfsAgent)]),
+    ("exportfs", &[Runs(Server::NfsExport)]),
+    ("nfs-server nfs-kernel-server", &[Runs(Server::NfsUnit)]),
+    ("VirtualDomain", &[Runs(Server::VirtualMachine)]),
     // What outlives a stop.
     ("SAP* MailTo controld", &[IsUntracked]),
     ("epmd sapstartsrv saphostexec xinetd tmux gpg-agent ssh-agent dbus-daemon", &[IsSharedHelper]),
@@ -140,6 +169,22 @@ impl<'n> KnownProgram<'n> {
             }
         }
         units
+    }
+
+    /// Returns the server with risky settings that an agent or unit of this type runs. `program` is the path of the program that it is
+    /// told to run, if it takes one.
+    #[must_use]
+    pub fn server_of(kind: &'n str, program: Option<&'n str>) -> Option<Server> {
+        let program = program.and_then(|it| it.rsplit('/').next());
+        let names = [kind.trim_end_matches(".service")]
+            .into_iter()
+            .chain(program);
+        names
+            .flat_map(|it| Self(it).facts())
+            .find_map(|it| match it {
+                Runs(server) => Some(server),
+                _ => None,
+            })
     }
 
     pub(crate) fn unit_needed_for_stop(self) -> Option<&'static str> {

@@ -6,7 +6,10 @@ use process::{End, Program};
 use prost::Message as _;
 use proto::tasks::{Outcome, Task, outcome, task::Kind};
 use std::{path::PathBuf, sync::Arc, time::Duration};
-use tokio::{sync::Semaphore, time::sleep};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, sleep},
+};
 use tonic::Status;
 use transport::{lock, log::Throttle};
 
@@ -65,8 +68,18 @@ impl TaskRunner {
 
     /// Runs `systole node WORDS…` for the daemon itself, and returns its output.
     pub(crate) async fn run(&self, words: &[&str], input: String) -> Result<String, String> {
+        self.run_within(LIMIT, words, input).await
+    }
+
+    /// The same with another time limit.
+    pub(crate) async fn run_within(
+        &self,
+        limit: Duration,
+        words: &[&str],
+        input: String,
+    ) -> Result<String, String> {
         let program = self.program.clone().args(words).stdin(input);
-        output_of(program.deadline(LIMIT)).await
+        output_of(program.deadline(limit)).await
     }
 
     /// Keeps this node's worker running while there is a rolling maintenance, also after a reboot. The worker holds `lock_file`.
@@ -93,6 +106,7 @@ fn has_plan(snapshot: &Snapshot) -> bool {
 }
 
 async fn output_of(program: Program) -> Result<String, String> {
+    let began = Instant::now();
     let ended = program.run().await.map_err(|error| error.to_string())?;
     match ended.end {
         End::Exited(0) => Ok(ended.stdout.text().to_string()),
@@ -101,6 +115,8 @@ async fn output_of(program: Program) -> Result<String, String> {
             Err(said.trim().trim_start_matches("systole node: ").to_owned())
         }
         End::Signalled(signal) => Err(format!("its process was killed by signal {signal}")),
-        End::TimedOut | End::Cancelled => Err(format!("it took more than {} s", LIMIT.as_secs())),
+        End::TimedOut | End::Cancelled => {
+            Err(format!("it took more than {} s", began.elapsed().as_secs()))
+        }
     }
 }

@@ -38,6 +38,7 @@ mod removal;
 mod report;
 mod rolling;
 mod routes;
+mod safeguards;
 mod scope;
 pub mod selinux;
 pub mod service;

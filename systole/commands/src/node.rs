@@ -50,6 +50,16 @@ enum Work {
         /// The cluster's feature level.
         level: u32,
     },
+    /// For crmd: make the settings of a server safe, around its start or stop.
+    #[command(hide = true)]
+    Safeguard {
+        moment: crate::safeguards::Moment,
+        resource: String,
+        agent: String,
+    },
+    /// For crmd: check the settings of this node's servers again.
+    #[command(hide = true)]
+    Recheck,
     /// For crmd: do this node's part in a rolling maintenance.
     #[command(hide = true)]
     Worker,
@@ -85,6 +95,12 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Work::Unguard => crate::guards::unguard(report),
         Work::Task => crate::task_process::run(),
         Work::Guards { node, level } => crate::guards::run(&node, level),
+        Work::Safeguard {
+            moment,
+            resource,
+            agent,
+        } => crate::safeguards::safeguard(moment, &resource, &agent),
+        Work::Recheck => crate::safeguards::recheck(),
         Work::Worker => crate::rolling::work(),
     })
 }

@@ -38,6 +38,7 @@ mod staleness;
 pub mod takeover;
 mod undoing;
 mod unprobed;
+mod unsafe_settings;
 mod votes;
 pub mod watchdogs;
 
@@ -332,6 +333,8 @@ struct Asked {
     ports_in_file: Option<transport::config::Ports>,
     /// The feature level is too low. It is only said of the present, because this version did not run at an earlier time.
     low_level: Option<Problem>,
+    /// What the nodes have found in the settings of their servers.
+    unsafe_settings: Vec<Problem>,
 }
 
 impl Asked {
@@ -614,6 +617,7 @@ impl Answer {
             ports_in_file: Some(ports),
             rebooting: devices::rebooting(&mut source, &live, now_s),
             low_level: feature_level::too_low(&live, feature_level::is_held(&document, now_s)),
+            unsafe_settings: unsafe_settings::problems(&mut source),
             live: Some(live),
             fencing: Some(fencing),
         };
@@ -649,6 +653,7 @@ impl Answer {
             ports_in_file,
             mut rebooting,
             low_level,
+            unsafe_settings,
         } = asked;
         let mut fencing = fencing.unwrap_or_else(|| Fencing::of(view));
         fencing.waived = crate::waiver::holds(cib, view);
@@ -721,6 +726,7 @@ impl Answer {
         problems.extend(routes::problems(&routed, view, now_s));
         problems.extend(copies::incomplete(&reported));
         problems.extend(copies::held_and_starting(view));
+        problems.extend(unsafe_settings);
         if !is_limited {
             problems.extend(fencing.problems(view, &cluster.stopped));
         }

@@ -41,6 +41,7 @@ mod resources;
 mod rolling;
 mod rollout;
 mod routed_address;
+mod safeguards;
 mod sbd;
 mod security;
 mod seeing;

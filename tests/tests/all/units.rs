@@ -6,6 +6,7 @@
 
 mod daemons;
 mod guards;
+mod nfs;
 mod stalls;
 
 use std::{

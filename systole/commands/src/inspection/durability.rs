@@ -1,9 +1,10 @@
 //! Judges a server's own settings: with which of them does a killed process, a second failure or a blackout lose acknowledged writes?
 //!
-//! Such a setting refuses the service. Nothing here reads a file or runs a program.
+//! Such a setting refuses a new service. Nothing here reads a file or runs a program.
 
 use super::inventory::Remark;
 use cib::Element;
+use std::path::Path;
 
 pub(crate) fn warning(what: impl Into<String>, next: impl Into<String>) -> Remark {
     Remark {
@@ -14,7 +15,7 @@ pub(crate) fn warning(what: impl Into<String>, next: impl Into<String>) -> Remar
 }
 
 /// A setting that loses acknowledged writes, in a server that the cluster does not configure.
-fn loss(what: impl Into<String>, next: impl Into<String>) -> Remark {
+pub(crate) fn loss(what: impl Into<String>, next: impl Into<String>) -> Remark {
     Remark {
         fails: true,
         ..warning(what, next)
@@ -39,13 +40,7 @@ pub(super) fn drbd(resource: &str, dump: &str) -> Result<Vec<Remark>, String> {
         let (_, value) = options.rfind(|(known, _)| *known == name)?;
         Some(value.trim().trim_end_matches(';'))
     };
-    let mut found = Vec::new();
-    if let Some(protocol @ ("A" | "B")) = option("protocol") {
-        found.push(loss(
-            format!("the DRBD resource {resource} has protocol {protocol}, so a failover can lose the last writes"),
-            "set 'protocol C'",
-        ));
-    }
+    let mut found = Vec::from_iter(option("protocol").and_then(|it| protocol(resource, it)));
     let is_fenced = option("fencing").is_some_and(|policy| policy != "dont-care");
     if !is_fenced || option("fence-peer").is_none() {
         found.push(loss(
@@ -58,8 +53,47 @@ pub(super) fn drbd(resource: &str, dump: &str) -> Result<Vec<Remark>, String> {
     Ok(found)
 }
 
+/// Judges a resource in the output of `drbdsetup show`, which leaves out the defaults.
+pub(crate) fn running_drbd(resource: &str, shown: &str) -> Option<Remark> {
+    let mut values = shown
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("protocol"));
+    values.find_map(|it| protocol(resource, it.trim().trim_end_matches(';')))
+}
+
+fn protocol(resource: &str, protocol: &str) -> Option<Remark> {
+    matches!(protocol, "A" | "B").then(|| {
+        loss(
+            format!("the DRBD resource {resource} has protocol {protocol}, so a failover can lose the last writes"),
+            format!("set 'protocol C', and if the resource runs: drbdadm adjust {resource}"),
+        )
+    })
+}
+
+/// Judges the configuration of NFS-Ganesha. A client may reclaim its locks only from a server that knows it, and that has the same scope.
+pub(super) fn ganesha(text: &str, is_shared: impl Fn(&Path) -> bool) -> Option<Remark> {
+    let lines = || text.lines().filter_map(|line| line.split('#').next());
+    let setting = |wanted: &str| {
+        let mut pairs = lines()
+            .flat_map(|it| it.split([';', '{', '}']))
+            .filter_map(|it| it.split_once('='));
+        let (_, value) = pairs.find(|(name, _)| name.trim().eq_ignore_ascii_case(wanted))?;
+        Some(value.trim().trim_matches(['"', '\'']))
+    };
+    let is_in_ceph = setting("RecoveryBackend").is_some_and(|it| it.starts_with("rados"));
+    let folder = Path::new(setting("RecoveryRoot").unwrap_or("/var/lib/nfs/ganesha"));
+    let has_unread_parts = lines().any(|it| it.trim_start().starts_with('%'));
+    let is_safe = (is_in_ceph || is_shared(folder)) && setting("Server_Scope").is_some();
+    (!is_safe && !has_unread_parts).then(|| {
+        loss(
+            "NFS-Ganesha on another node would not know the clients, so they lose their locks in a move",
+            "in its block NFSv4, set RecoveryRoot to a folder on the shared disk, and Server_Scope to the same name on all nodes",
+        )
+    })
+}
+
 /// Judges the exports of the kernel's NFS server.
-pub(super) fn exports(text: &str) -> Vec<Remark> {
+pub(crate) fn exports(text: &str) -> Vec<Remark> {
     let joined = text.replace("\\\r\n", " ").replace("\\\n", " ");
     let lines = joined.lines().filter_map(|line| {
         line.split('#')
@@ -88,7 +122,7 @@ pub(super) fn is_written(disk: &Element) -> bool {
 }
 
 /// Judges a `<disk>` to which a virtual machine writes.
-pub(super) fn virtual_disk(disk: &Element) -> Option<Remark> {
+pub(crate) fn virtual_disk(disk: &Element) -> Option<Remark> {
     disk.child("driver")
         .filter(|driver| driver.attr("cache") == Some("unsafe"))?;
     let name = disk
@@ -139,6 +173,31 @@ mod tests {
                 "{safe}"
             );
         }
+    }
+
+    #[test]
+    fn a_running_drbd_is_judged_by_its_protocol() {
+        let shown = "resource r0 {\n    net {\n        protocol        \tA;\n    }\n}\n";
+        assert!(said(running_drbd("r0", shown)).contains("protocol A"));
+        assert_eq!(running_drbd("r0", "resource r0 {\n}\n"), None);
+    }
+
+    #[test]
+    fn ganesha_must_know_its_clients_on_every_node() {
+        let is_safe = |text: &str| ganesha(text, |it| it.starts_with("/run/files")).is_none();
+        let example = include_str!("../../../../examples/nfs/prepare");
+        assert!(is_safe(example));
+        for (safe, other) in [
+            ("RecoveryRoot", "# "),
+            ("/run/files/rec", "/var/rec"),
+            ("Server_Scope", "# "),
+        ] {
+            assert!(!is_safe(&example.replace(safe, other)), "{safe}");
+        }
+        assert!(is_safe(
+            "NFSv4 { recoverybackend = rados_ng; server_scope = \"a\"; }"
+        ));
+        assert!(is_safe("%url rados://pool/settings"), "nothing is known");
     }
 
     #[test]

@@ -4,6 +4,7 @@ use super::{
     durability,
     machine::{self, Unit},
     need::{FILES, Need, PROGRAMS},
+    risks::{self, definition, disks},
     rivals, switch_over,
 };
 use crate::{
@@ -95,7 +96,12 @@ impl Inventory {
     pub(crate) fn of_configured(document: &Element, node: &str) -> Self {
         let needs = Need::all(document, node);
         let mut taker = Taker::new(&needs);
-        needs.iter().for_each(|need| taker.resource(need));
+        for need in &needs {
+            taker.resource(need);
+            // What cannot be read is missing, or on a disk that another node has mounted.
+            let risks = risks::in_files(need, &taker.mounted);
+            taker.remarks.extend(risks.unwrap_or_default());
+        }
         let ids = Vec::from_iter(needs.iter().map(|need| need.id.as_str()));
         let obstacles = switch_over::remarks(document, node, &ids).into_iter();
         taker.remarks.extend(obstacles.map(|(what, next)| Remark {
@@ -186,11 +192,9 @@ pub(crate) struct Taker {
 
 impl Taker {
     fn new(needs: &[Need]) -> Self {
-        let file_systems = needs.iter().filter(|need| need.kind() == "Filesystem");
-        let mounted = file_systems.filter_map(|need| need.paths.get("directory").cloned());
         Self {
             runner: agents::runner(),
-            mounted: mounted.collect(),
+            mounted: risks::mounted(needs),
             defaults: BTreeMap::new(),
             packaged: BTreeMap::new(),
             items: BTreeMap::new(),
@@ -511,27 +515,14 @@ impl Taker {
             return database.risky_settings(need, &paths);
         }
         let path = |name: &str| paths.get(name);
-        Ok(match (need.kind(), path("config")) {
-            ("drbd", _) if need.agent.starts_with("ocf:") => {
-                let name = need.parameter("drbd_resource").unwrap_or_default();
-                let dump = machine::drbd_configuration(need.paths.get("drbdconf"))?;
-                durability::drbd(name, &dump)?
-            }
-            ("nfs-server" | "nfs-kernel-server" | "nfsserver", _) => {
-                durability::exports(&machine::exports(Path::new("/etc"))?)
-            }
+        match (need.kind(), path("config")) {
             ("VirtualDomain", Some(file)) => {
-                let domain = definition(file)?;
-                let written = || disks(&domain).filter(|disk| durability::is_written(disk));
-                shared.extend(written().filter_map(source));
-                written().filter_map(durability::virtual_disk).collect()
+                shared.extend(risks::written_disks(&definition(file)?).filter_map(source));
             }
-            ("Filesystem", _) if !need.is_on_drbd() => {
-                shared.extend(path("device").cloned());
-                Vec::new()
-            }
-            _ => Vec::new(),
-        })
+            ("Filesystem", _) if !need.is_on_drbd() => shared.extend(path("device").cloned()),
+            _ => {}
+        }
+        risks::in_files(need, &self.mounted)
     }
 
     /// Asks the agent whether it could start the resource here, unless it is already known that something is missing.
@@ -571,19 +562,6 @@ impl Taker {
     }
 }
 
-/// Reads libvirt's definition of a virtual machine.
-fn definition(file: &Path) -> Result<Element, String> {
-    let cannot = |error: &dyn std::fmt::Display| format!("cannot read {}: {error}", file.display());
-    let text = cib::store::Includes::default()
-        .read_text(file)
-        .map_err(|error| cannot(&error))?;
-    Element::parse(&text).map_err(|error| cannot(&error))
-}
-
-fn disks(domain: &Element) -> impl Iterator<Item = &Element> {
-    domain.descendants().filter(|e| e.name() == "disk")
-}
-
 fn source(disk: &Element) -> Option<PathBuf> {
     let source = disk.child("source")?;
     source
@@ -595,7 +573,6 @@ fn source(disk: &Element) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::inspection::need::paths;
     use ocf_agents::postgresql;
 
     /// What a node needs for the example of the mail store, with this device.
@@ -613,13 +590,7 @@ mod tests {
         let parameters = parameters
             .iter()
             .map(|(n, v)| ((*n).to_owned(), (*v).to_owned()));
-        let need = Need {
-            id: "new".to_owned(),
-            agent: agent.to_owned(),
-            paths: paths(parameters.clone()),
-            parameters: parameters.collect(),
-            is_promotable: false,
-        };
+        let need = Need::of_operation("new", agent, parameters.collect());
         let mut taker = Taker::new(&[]);
         taker.keeps_data(&need);
         let refusals = taker.remarks.into_iter().filter(|it| it.fails);

@@ -43,7 +43,7 @@ pub(super) fn content(path: &Path) -> Option<String> {
 }
 
 /// The text of a configuration file.
-pub(super) fn text(path: &Path) -> Result<String, String> {
+pub(crate) fn text(path: &Path) -> Result<String, String> {
     let bytes = beginning(path).map_err(|error| unreadable(path, &error))?;
     let text = String::from_utf8_lossy(&bytes);
     Ok(text.trim_start_matches('\u{feff}').to_owned())
@@ -159,6 +159,18 @@ pub(super) fn drbd_configuration(file: Option<&PathBuf>) -> Result<String, Strin
     answer(drbdadm.args(["dump", "all"]))
 }
 
+/// The settings with which a resource of DRBD runs.
+pub(crate) fn running_drbd(resource: &str) -> Result<String, String> {
+    answer(Command::new("drbdsetup").args(["show", resource]))
+}
+
+/// The definition with which a virtual machine runs.
+pub(crate) fn running_domain(hypervisor: Option<&str>, name: &str) -> Option<cib::Element> {
+    let connect = hypervisor.map(|uri| format!("--connect={uri}"));
+    let text = answer(Command::new("virsh").args(connect).args(["dumpxml", name]));
+    cib::Element::parse(&text.ok()?).ok()
+}
+
 /// What the kernel's NFS server is to export. `etc` is the folder with its files.
 pub(super) fn exports(etc: &Path) -> Result<String, String> {
     let mut more = files_at(&etc.join("exports.d"))?;
@@ -223,7 +235,7 @@ pub(crate) struct Unit(String);
 
 impl Unit {
     /// Returns `None` if the unit does not exist or is masked, or systemd is not running.
-    pub(super) fn of(systemctl: &Path, name: &str) -> Option<Self> {
+    pub(crate) fn of(systemctl: &Path, name: &str) -> Option<Self> {
         let wanted = "--property=LoadState,ActiveState,FragmentPath,DropInPaths,ExecStart,MainPID,Restart,Id,ConsistsOf,Environment";
         let unit = Self(output(
             Command::new(systemctl).args(["show", wanted, "--", name]),
@@ -231,7 +243,7 @@ impl Unit {
         (unit.property("LoadState") == "loaded").then_some(unit)
     }
 
-    pub(super) fn is_active(&self) -> bool {
+    pub(crate) fn is_active(&self) -> bool {
         self.property("ActiveState") == "active"
     }
 

@@ -12,7 +12,7 @@ use ocf_agents::{guards, postgresql::as_owner};
 use ocf_runner::Action;
 use scheduler::{
     Reading,
-    view::{NodeIndex, Resource, ResourceIndex, View},
+    view::{NodeIndex, Resource, ResourceIndex, Values, View},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,6 +33,8 @@ pub(crate) struct Need {
     /// Those of the parameters that are paths.
     pub(crate) paths: BTreeMap<String, PathBuf>,
     pub(crate) is_promotable: bool,
+    /// The administrator wants its server to run with settings that can lose data.
+    pub(crate) accepts_loss: bool,
 }
 
 impl From<&guards::Resource> for Need {
@@ -43,6 +45,7 @@ impl From<&guards::Resource> for Need {
             parameters: resource.parameters.clone(),
             paths: paths(resource.parameters.clone()),
             is_promotable: resource.spread == guards::Spread::Promotable,
+            accepts_loss: false,
         }
     }
 }
@@ -77,17 +80,33 @@ impl Need {
         node: &str,
     ) -> Option<Self> {
         let id = *configured.get(resource.name.split(':').next()?)?;
-        let parameters = reading
-            .values(id, Some(node))
-            .unwrap_or_default()
-            .parameters;
+        let Values {
+            parameters, meta, ..
+        } = reading.values(id, Some(node)).unwrap_or_default();
         Some(Self {
+            accepts_loss: accepts_loss(&meta),
             id: id.to_owned(),
             is_promotable: resource.in_promotable,
             agent: resource.agent.clone(),
             paths: paths(parameters.clone()),
             parameters,
         })
+    }
+
+    /// The resource of an operation. An operation is not told whether its resource accepts a loss.
+    pub(crate) fn of_operation(
+        id: &str,
+        agent: &str,
+        parameters: BTreeMap<String, String>,
+    ) -> Self {
+        Self {
+            id: id.to_owned(),
+            agent: agent.to_owned(),
+            paths: paths(parameters.clone()),
+            is_promotable: parameters.contains_key("CRM_meta_promoted_max"),
+            accepts_loss: false,
+            parameters,
+        }
     }
 
     pub(crate) fn kind(&self) -> &str {
@@ -153,6 +172,13 @@ impl Need {
             ..Action::default()
         }
     }
+}
+
+/// Whether these meta attributes leave a server's unsafe settings to the administrator.
+pub(crate) fn accepts_loss(meta: &BTreeMap<String, String>) -> bool {
+    meta.get("accept_loss")
+        .and_then(|it| cib::value::boolean(it))
+        == Some(true)
 }
 
 /// The parameters that are paths. Of a command line, only the program counts.
