@@ -41,13 +41,10 @@ impl Disclosure {
         let parts = || section(document, "alerts").flat_map(Element::descendants);
         let shared = parts().filter_map(|it| document.find_id(it.attr("id-ref")?));
         let pairs = parts().chain(shared.flat_map(|it| it.children().chain([it])));
-        // The value of a reference is never given to an alert.
-        let plain = pairs
-            .filter_map(pair)
-            .filter(|it| Secret::of(it.0, it.1).is_none());
+        let pairs = pairs.filter_map(pair);
         Self {
             reach,
-            of_alerts: plain.map(|it| (it.0.to_owned(), it.1.to_owned())).collect(),
+            of_alerts: pairs.map(|it| (it.0.to_owned(), it.1.to_owned())).collect(),
         }
     }
 
@@ -264,6 +261,21 @@ mod tests {
             |name: &str| disclosure.permits_file("x", &Path::new("/etc/secrets").join(name));
         assert!(permits(&here.file()) && permits("cloud.token"));
         assert!(!permits(&away.file()) && !permits("cloud") && !permits("bmc.password"));
+    }
+
+    #[test]
+    fn the_secret_of_an_alert_is_for_every_node() {
+        let secret = Secret::seal("token", "sesame", "salt").0;
+        let set = Element::new("instance_attributes");
+        let set = set.with_child(Element::nvpair("pair", "token", secret.reference()));
+        let mut whole = document("");
+        let configuration = whole.child_or_insert("configuration");
+        configuration
+            .push(Element::new("alerts").with_child(Element::new("alert").with_child(set)));
+        let disclosure = Disclosure::of(&whole, 0);
+        assert!(disclosure.permits_file("x", &Path::new("/etc/secrets").join(secret.file())));
+        disclosure.apply_to_briefing("x", &mut whole);
+        assert_eq!(cib::secrets::referenced(&whole), [secret].into());
     }
 
     #[test]

@@ -178,6 +178,7 @@ set("meta_attributes", "apart", "collocated", "false"),
         "attrd_updater --name api_token --update MARK-transient",
         "attrd_updater --private --name hushed_token --update MARK-private",
         "for r in by-rule by-pattern in-set with-role sibling bmc probed; do cibsecret set $r text MARK-file-$r || exit; done",
+        "cibsecret set page token MARK-file-alert",
         "cibsecret set later password MARK-file-later && cibsecret sync",
         "systole config backup --with-secrets /tmp/backup && systole config restore --yes /tmp/backup",
         "crm_resource --wait",
@@ -185,7 +186,7 @@ set("meta_attributes", "apart", "collocated", "false"),
         cluster.run(command);
     }
     assert_has(&given(&cluster), "start db remote1 MARK-runs");
-    assert_eq!(stored(&cluster, "remote1"), words("file-probed"));
+    assert_eq!(stored(&cluster, "remote1"), words("file-alert file-probed"));
     // The folder that all machines of the lab share is not the node's.
     let files = "grep -rah --exclude-dir=lab MARK- /run/node";
     eventually("the node is briefed", || {
@@ -193,7 +194,7 @@ set("meta_attributes", "apart", "collocated", "false"),
     });
     assert_eq!(
         marks(&cluster, "remote1", files),
-        words("alert file-probed probed runs")
+        words("alert file-alert file-probed probed runs")
     );
     assert_eq!(marks(&cluster, "remote1", TOOLS), words(""));
     assert_has(&cluster.on("remote1", TOOLS), "hushed_token");
