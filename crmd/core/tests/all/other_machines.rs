@@ -52,6 +52,8 @@ fn a_boot_is_a_proof_on_the_same_machine_and_from_a_release_that_names_none() {
 #[test]
 fn another_machine_joins_only_once_the_former_is_fenced() {
     let mut stage = c_is_lost();
+    // b ignores the new machine too.
+    stage.cuts.push(["b", "c"]);
     boot_c(&mut stage, Some(4));
     assert!(stage.node.replicated().members["c"].is_active_in(&life(1, "c")));
     assert!(concerns(&stage).contains("c has booted on another machine"));

@@ -281,7 +281,7 @@ fn a_survivor_that_boots_asks_the_removed_nodes_for_a_bounded_time() {
     let before = survivor();
     let mut unanswered = booted(&before, &[]);
     assert_eq!(unanswered.standing.to_ask, [member("b", 2), member("c", 3)]);
-    unanswered.pass(9_000);
+    unanswered.pass(19_000);
     assert!(!runs(&unanswered));
     unanswered.pass(3_000);
     assert!(runs(&unanswered));
