@@ -54,6 +54,7 @@ const UNANNOUNCED: &str = "private:systole-unannounced";
 const UNFENCED: &str = "#node-unfenced";
 const UNHEARD: &str = "private:systole-unheard";
 const UNSEEN: &str = "private:systole-unseen";
+const UNRECORDED_CUTS: &str = "private:systole-unrecorded-cuts";
 const UNTOLD: &str = "private:systole-untold";
 const WAITS: &str = "private:systole-waits";
 const WATCHDOG: &str = "private:systole-watchdog";
@@ -151,6 +152,9 @@ pub(crate) enum Attribute {
     Unheard(Vec<NodeName>),
     /// The resources that may run on this node although no history shows them.
     Unseen(BTreeSet<String>),
+    /// The members whose access an order of this node has taken away, although the log says that this fencing has failed. Each has the
+    /// number of its life, and the devices.
+    UnrecordedCuts(BTreeMap<NodeName, (u64, String)>),
     /// The operations that this node has carried out without a quorum, and therefore without their notifications.
     Untold(Vec<Unannounced>),
     /// What the resources wait for, if this node coordinates. The tools read this.
@@ -210,6 +214,10 @@ impl Attribute {
             Self::UnfencedAtS(at_s) => (UNFENCED, Some(text(at_s))),
             Self::Unheard(nodes) => (UNHEARD, list(nodes)),
             Self::Unseen(resources) => (UNSEEN, list(resources)),
+            Self::UnrecordedCuts(all) => (
+                UNRECORDED_CUTS,
+                (!all.is_empty()).then_some(all).and_then(json),
+            ),
             Self::Untold(all) => (UNTOLD, (!all.is_empty()).then_some(all).and_then(json)),
             Self::Waits(all) => (WAITS, (!all.is_empty()).then_some(all).and_then(json)),
             Self::WatchdogMs(ms) => (WATCHDOG, ms.map(text)),
@@ -237,6 +245,7 @@ pub(crate) fn is_routine(name: &str) -> bool {
         NOTIFYING,
         TIES,
         UNANNOUNCED,
+        UNRECORDED_CUTS,
         UNTOLD,
         WAITS,
     ]
@@ -266,6 +275,7 @@ pub(crate) fn speaks_for_others(name: &str) -> bool {
         TIES,
         UNANNOUNCED,
         UNHEARD,
+        UNRECORDED_CUTS,
         WAITS,
     ];
     of_log.contains(&name) || of_nodes.contains(&name) || name == protocol::request::FULL_STOP
@@ -418,6 +428,10 @@ impl<'a> Published<'a> {
 
     pub(crate) fn locks(self) -> Option<protocol::lockspaces::Report> {
         self.json(LOCKS)
+    }
+
+    pub(crate) fn unrecorded_cuts(self) -> BTreeMap<NodeName, (u64, String)> {
+        self.json(UNRECORDED_CUTS).unwrap_or_default()
     }
 
     pub(crate) fn untold(self) -> Vec<Unannounced> {

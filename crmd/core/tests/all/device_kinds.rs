@@ -5,7 +5,7 @@
 use crate::stage::{Stage, change, option, options, prefers, resource};
 use crmd_core::{
     entry::{Entry, SbdDaemon},
-    input::Input,
+    input::{FenceOutcome, Input},
 };
 use protocol::{fencing::Grade, request::Request};
 
@@ -331,4 +331,51 @@ fn a_cycle_that_costs_the_quorum_is_followed_by_one_attempt_at_a_proof() {
     stage.lose_b();
     stage.pass(180_000);
     assert_eq!(stage.fenced, ["b", "b"]);
+}
+
+/// a orders b to be cut off, and loses the lead. The next coordinator repeats the order, and records that it has failed. Only then does the
+/// first order succeed. The device is delegated, so nobody else can find that out.
+#[test]
+fn a_cut_that_succeeds_after_its_failure_was_recorded_is_repeated_unless_it_was_undone() {
+    for is_undone in [false, true] {
+        let mut stage = fenced_by("fence_ifmib");
+        stage.fences_with = None;
+        ask(&mut stage, "off");
+        let (intent, leader) = (stage.fenced_intent.clone(), Some("c".into()));
+        stage.tell(Input::Leader { term: 3, leader });
+        stage.apply(Entry::FenceResult {
+            intent: intent.clone(),
+            target: "b".into(),
+            life_number: 1,
+            result: Err("it does not answer".to_owned()),
+            device: String::new(),
+            by: None,
+            at_s: stage.moment().wall_s,
+            proven: None,
+            is_takeover: false,
+        });
+        let outcome = FenceOutcome::Confirmed {
+            grade: Grade::VerifiedOff,
+            device: "power".to_owned(),
+            by: "a".into(),
+            tried: String::new(),
+        };
+        stage.tell(Input::FenceDone { intent, outcome });
+        (stage.term, stage.leader) = (3, "c");
+        stage.pass(30_000);
+        if is_undone {
+            stage.apply(Entry::FenceIntent {
+                intent: "unfencing".to_owned(),
+                target: "b".into(),
+                life_number: 1,
+                action: "on".to_owned(),
+                deadline_s: stage.moment().wall_s + 60,
+                origin: "root".to_owned(),
+            });
+        }
+        stage.fences_with = Some(Grade::VerifiedOff);
+        stage.lead(4);
+        stage.pass(5_000);
+        assert_eq!(stage.node.replicated().members["b"].is_active(), is_undone);
+    }
 }

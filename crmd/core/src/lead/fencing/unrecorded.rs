@@ -28,9 +28,9 @@ impl Unrecorded {
         out: &mut Outbox,
     ) -> bool {
         let before = std::mem::take(&mut self.0);
-        for (node, level) in lost.confirmed() {
-            let is_new = !before.contains_key(node);
-            if is_new && !rests || obstacle_to_fencing(facts, node).is_some() {
+        for (node, level) in lost.confirmed().cloned().chain(reported_cuts(facts)) {
+            let is_new = !before.contains_key(&node) && !self.0.contains_key(&node);
+            if is_new && !rests || obstacle_to_fencing(facts, &node).is_some() {
                 continue;
             }
             let reason =
@@ -38,7 +38,7 @@ impl Unrecorded {
             if is_new {
                 out.log(Severity::Error, format!("{node} must be fenced: {reason}"));
             }
-            self.0.insert(node.clone(), reason);
+            self.0.insert(node, reason);
         }
         !before.keys().eq(self.0.keys())
     }
@@ -53,4 +53,16 @@ impl Unrecorded {
             document::set_for_decision(document, node, "lost-access", ("terminate", "true"));
         }
     }
+}
+
+/// The members that the orders of earlier coordinators have cut off, each with the level. Only those nodes know that of a device which
+/// cannot be asked.
+fn reported_cuts(facts: &Facts) -> impl Iterator<Item = (NodeName, String)> {
+    let present = facts.state.members.keys().filter(|it| facts.is_present(it));
+    let cuts = present.flat_map(|it| facts.statuses().published(it).unrecorded_cuts());
+    cuts.filter_map(|(node, (life_number, level))| {
+        let member = facts.state.members.get(&node)?;
+        let serves = member.is_active() && member.admitted.as_ref()?.number == life_number;
+        serves.then_some((node, level))
+    })
 }

@@ -39,6 +39,15 @@ impl<'a> FenceHistory<'a> {
         records.find(|r| r.intent == intent && r.result.is_some())
     }
 
+    /// Whether an operation has failed, and nobody has tried to give its target access or power since.
+    pub(super) fn has_failed_without_undoing(&self, intent: &str) -> bool {
+        let mut since = self.log.fencing.iter().skip_while(|r| r.intent != intent);
+        since.next().is_some_and(|failed| {
+            matches!(failed.result, Some(Err(_)))
+                && since.all(|r| r.target != failed.target || r.action().fences())
+        })
+    }
+
     /// Whether an intent was to fence its target, and not to switch it on.
     pub(super) fn fences(&self, intent: &str) -> bool {
         let mut records = self.log.fencing.iter();

@@ -288,6 +288,11 @@ impl Local {
 
     /// Looks for members that have lost their access without the log's knowledge.
     pub(crate) fn lost_access_step(&mut self) {
+        let cuts = self
+            .facts
+            .proofs()
+            .unrecorded_cuts(&self.facts.fence_history());
+        self.publish(Attribute::UnrecordedCuts(cuts));
         if !self.facts.devices.any_is(Kind::Access) {
             self.lost_access = Default::default();
             return;

@@ -5,7 +5,7 @@ use crate::{
     broken::{self, Breakage},
     input::FenceOutcome,
     member::{
-        fencing::{boots::BOOT_MS, wiring::Claim},
+        fencing::{boots::BOOT_MS, history::FenceHistory, wiring::Claim},
         peers::roster::Roster,
     },
     message::Proof,
@@ -48,6 +48,23 @@ impl<'a> Proofs<'a> {
     fn is_cut_off(&self, node: &NodeName) -> bool {
         let report = self.shot_at(node).and_then(Shot::standing_report);
         report.is_some_and(|report| self.devices.has_cut_off(&report.device, report.grade))
+    }
+
+    /// The members that an order of this node has cut off, with their lives and the devices, although the log has a failure of that order.
+    /// The next coordinator may have repeated it in vain, or the device has answered too late (safety.md, 39).
+    pub(crate) fn unrecorded_cuts(
+        &self,
+        history: &FenceHistory<'_>,
+    ) -> BTreeMap<NodeName, (u64, String)> {
+        let cuts = self.evidence.0.iter().filter_map(|(node, shot)| {
+            // The node runs on, so a report that it has outlived counts too.
+            let report = shot.phase.report()?;
+            let is_unrecorded = self.devices.has_cut_off(&report.device, report.grade)
+                && self.roster.nodes.get(node)?.is_active()
+                && history.has_failed_without_undoing(&shot.intent);
+            is_unrecorded.then(|| (node.clone(), (shot.life_number, report.device.clone())))
+        });
+        cuts.collect()
     }
 
     /// Whether the last attempt was a power cycle, ordered while there was a quorum. Without one, the same device proves more.
