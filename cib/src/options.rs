@@ -302,7 +302,7 @@ options! {
     CLUSTER_DELAY = "cluster-delay", Duration, "60s", advanced: "How long an answer over the network may take on top of an action's own time";
     CLUSTER_RECHECK_INTERVAL = "cluster-recheck-interval", Duration, "15min": "How often rules and time-outs are checked when nothing else happens";
     CONCURRENT_FENCING = "concurrent-fencing", Boolean, "true": "Whether several nodes may be fenced at the same time";
-    DC_DEADTIME = "dc-deadtime", Duration, "20s", advanced: "How long a starting cluster waits for a node before it fences it. While this has its default, it waits 3 min for a node that has power and whose vote is needed. An older cluster may wait only 10 s until this is set";
+    DC_DEADTIME = "dc-deadtime", Duration, "20s", advanced: "How long a starting cluster waits for a node before it fences it. While this has its default, it waits 1 to 2 min for a node that has power, and 3 min if it needs the vote of that node";
     ELECTION_TIMEOUT = "election-timeout", Duration, "2min", advanced: "How long the election of a coordinator may take",
         unread: "raft_election_max_ms in systole.toml sets how soon another node takes over as coordinator";
     ENABLE_ACL = "enable-acl", Boolean, "false", advanced: "Whether access control lists are enforced";
