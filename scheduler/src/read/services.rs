@@ -5,10 +5,7 @@ use crate::value::names::{SERVICE, TEMPLATE};
 use cib::{
     Element,
     agents::{Agent, Capability},
-    options::{
-        clone::PROMOTABLE,
-        resource::{FAILURE_TIMEOUT, RETRY_COPIES},
-    },
+    options::{clone, resource},
 };
 use std::collections::BTreeMap;
 
@@ -29,11 +26,14 @@ type Meta = BTreeMap<String, String>;
 /// Returns the time after which the failures of a resource with these meta attributes expire, or 0.
 pub(super) fn failure_timeout_ms(meta: &Meta) -> u64 {
     let is_of_any_agents = meta.get(TEMPLATE).is_some_and(|it| it == OF_ANY_AGENTS);
-    match (PROMOTABLE.is_on(meta), FAILURE_TIMEOUT.text(meta)) {
+    match (
+        clone::PROMOTABLE.is_on(meta),
+        resource::FAILURE_TIMEOUT.text(meta),
+    ) {
         // Such an agent may let a copy that has failed be promoted with old data.
-        (true, _) if is_of_any_agents && !RETRY_COPIES.is_on(meta) => 0,
+        (true, _) if is_of_any_agents && !resource::RETRY_COPIES.is_on(meta) => 0,
         (false, None) if meta.contains_key(TEMPLATE) => FAILURE_TIMEOUT_MS,
-        _ => FAILURE_TIMEOUT.ms(meta),
+        _ => resource::FAILURE_TIMEOUT.ms(meta),
     }
 }
 
