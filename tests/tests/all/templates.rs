@@ -52,7 +52,7 @@ impl Example<'_> {
         let checked = "Checked on alpha, beta, gamma: what it needs is present and the same";
         step(&add, &[checked, " runs on ", self.seen[0]]);
         let first = node_of(&ask("systole service list --json"));
-        assert!(self.is_seen(&reader), "no {}", self.sign);
+        assert!(!self.signs(&reader).is_empty(), "no {}", self.sign);
         step(&kill, &[self.seen[1]]);
         eventually("the node is back", || {
             ask("crm_mon -1").contains("Online: [ alpha beta gamma ]")
@@ -69,16 +69,19 @@ impl Example<'_> {
         for trace in [format!("\"{}", self.service), format!("-{}", self.service)] {
             assert!(!status.contains(&trace), "{trace} is in:\n{status}");
         }
-        assert!(!self.is_seen(&reader), "still {}", self.sign);
+        assert_eq!(self.signs(&reader), [""; 0]);
     }
 
-    fn is_seen(&self, reader: &Reader) -> bool {
+    /// Returns the addresses and processes of all nodes that show the sign.
+    fn signs(&self, reader: &Reader) -> Vec<String> {
         let look = |node| {
             reader.types(&format!(
                 "systole lab exec {node} sh -c 'ip address; ps axww'"
             ))
         };
-        NODES.map(look).concat().contains(self.sign)
+        let all = NODES.map(look).concat();
+        let lines = all.lines().filter(|line| line.contains(self.sign));
+        lines.map(str::to_owned).collect()
     }
 }
 

@@ -183,6 +183,23 @@ OCF_RESKEY_options=nodad OCF_RESKEY_nodad=true OCF_RESKEY_arp_count=3 expect 0 '
 until_true is_announced_thrice
 expect 0 '' stop
 
+# Nothing that a start has begun outlasts the stop, whichever program announces the address.
+for program in send_arp arping systole; do
+	printf '%s\n' '#!/bin/sh' "[ $program = send_arp ] && exit" '[ "$1" = -V ] && echo iputils || exec sleep 60' >"$HA_SBIN_DIR/announcer"
+	chmod +x "$HA_SBIN_DIR/announcer"
+	for name in send_arp arping; do
+		[ $name = $program ] && ln -s announcer "$HA_SBIN_DIR/$name" || ln -s /bin/false "$HA_SBIN_DIR/$name"
+	done
+	for address in 192.0.2.9 2001:db8::a; do
+		MARK_OF_START=$$ OCF_RESKEY_ip=$address OCF_RESKEY_arp_interval=60000 expect 0 '' start
+		left() { grep -lsxz "MARK_OF_START=$$" /proc/[0-9]*/environ; }
+		[ -n "$(left)" ] || fail "$address is not announced again by $program"
+		OCF_RESKEY_ip=$address expect 0 '' stop
+		[ -z "$(left)" ] || fail "$address is still announced by $program after its stop: $(left)"
+	done
+	rm "$HA_SBIN_DIR/send_arp" "$HA_SBIN_DIR/arping"
+done
+
 # An address that the kernel has given up for a duplicate is not running well.
 on $other ip address add 2001:db8::8/64 dev net3 nodad
 ip address add 2001:db8::8/64 dev net1
