@@ -231,6 +231,7 @@ impl Local {
         self.alerts.log_mistakes(&self.facts, &mut self.out);
         self.power.ask_anew(have_devices_changed);
         self.facts.executor.knows_left_alone = false;
+        self.leave_alone_at_once();
         self.rehearse_soon();
     }
 

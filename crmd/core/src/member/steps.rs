@@ -17,14 +17,17 @@ use crate::{
         Local, Restraint,
         findings::Finding,
         reports::{concerns, copies},
-        view_change::split_brain::{self, OwnClaim, Rival},
+        view_change::{
+            spared::surely_unmanaged,
+            split_brain::{self, OwnClaim, Rival},
+        },
     },
     membership::Membership,
     message::Beat,
     status::Others,
 };
 use protocol::{
-    action::AgentAction,
+    action::{AgentAction, without_instance},
     electorate::WithoutQuorum,
     ids::{Life, NodeName},
 };
@@ -303,6 +306,16 @@ impl Local {
         self.forecast.awaits(run);
     }
 
+    /// Tells the executor what the configuration plainly leaves to people. The next forecast says so too, but a refresh may come sooner.
+    pub(crate) fn leave_alone_at_once(&mut self) {
+        let facts = &self.facts;
+        let ids = surely_unmanaged(&facts.state.cib, &facts.options, facts.me());
+        let running = facts.own.status().resources.running();
+        let unmanaged = running.filter(|name| ids.contains(without_instance(name)));
+        let unmanaged = Vec::from_iter(unmanaged.map(str::to_owned));
+        self.facts.executor.left_alone.extend(unmanaged);
+    }
+
     /// Takes over a scheduler decision. Returns false if the run belongs to someone else.
     pub(crate) fn rehearsed(&mut self, run: RunId, decision: &Decision) -> bool {
         if !self.forecast.take_run(run) {
@@ -315,7 +328,10 @@ impl Local {
         let left_alone = decision.left_alone.iter();
         let here = left_alone.filter(|(node, _)| **node == **self.facts.me());
         self.facts.executor.left_alone = here.map(|(_, name)| name.clone()).collect();
-        self.facts.executor.knows_left_alone |= self.forecast.is_current();
+        match self.forecast.is_current() {
+            true => self.facts.executor.knows_left_alone = true,
+            false => self.leave_alone_at_once(),
+        }
         let answer = self.facts.promise_without_quorum(decision);
         self.publish(Attribute::WithoutQuorum(Some(answer)));
         true

@@ -17,7 +17,7 @@ use cib::{
 };
 use protocol::ids::NodeName;
 use scheduler::Options;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How many of the resources the cluster must leave alone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -33,15 +33,8 @@ impl Unmanaged {
     /// Rules are not evaluated, because all members must read the same whatever their clocks show. So a set with a rule can make
     /// it [`Self::Some`], and never [`Self::All`].
     pub(crate) fn of(cib: &Element) -> Self {
-        let by_default = said(cib, section(cib, "rsc_defaults"), Self::None);
-        let mut answers = Vec::new();
-        for resource in section(cib, "resources") {
-            each(cib, resource, by_default, &mut answers);
-        }
-        answers
-            .into_iter()
-            .reduce(Self::or_else)
-            .unwrap_or_default()
+        let answers = of_each(cib).into_iter().map(|(_, answer)| answer);
+        answers.reduce(Self::or_else).unwrap_or_default()
     }
 
     /// Whether a cluster with these options fences anybody on its own.
@@ -55,14 +48,46 @@ impl Unmanaged {
     }
 }
 
+/// Returns the ids of the resources that are unmanaged on this node whatever the rules say.
+pub(crate) fn surely_unmanaged<'c>(
+    cib: &'c Element,
+    options: &Options,
+    node: &NodeName,
+) -> BTreeSet<&'c str> {
+    let are_all = options.maintenance || of_node(cib, node) == Unmanaged::All;
+    let all = of_each(cib).into_iter();
+    let unmanaged = all.filter(|(_, answer)| are_all || *answer == Unmanaged::All);
+    unmanaged.map(|(id, _)| id).collect()
+}
+
+fn of_node(cib: &Element, node: &NodeName) -> Unmanaged {
+    let entry = evaluate::listed(cib, node);
+    entry.map_or_default(|entry| said(cib, entry.children(), Unmanaged::None))
+}
+
+/// Returns the id of each resource, and whether it is unmanaged.
+fn of_each(cib: &Element) -> Vec<(&str, Unmanaged)> {
+    let by_default = said(cib, section(cib, "rsc_defaults"), Unmanaged::None);
+    let mut answers = Vec::new();
+    for resource in section(cib, "resources") {
+        each(cib, resource, by_default, &mut answers);
+    }
+    answers
+}
+
 /// Notes for a resource and those in it whether they are unmanaged.
-fn each(cib: &Element, resource: &Element, inherited: Unmanaged, answers: &mut Vec<Unmanaged>) {
+fn each<'c>(
+    cib: &Element,
+    resource: &'c Element,
+    inherited: Unmanaged,
+    answers: &mut Vec<(&'c str, Unmanaged)>,
+) {
     if matches!(
         resource.name(),
         "primitive" | "group" | "clone" | "master" | "bundle"
     ) {
         let own = said(cib, resource.children_named("meta_attributes"), inherited);
-        answers.push(own);
+        answers.push((resource.id().unwrap_or_default(), own));
         resource
             .children()
             .for_each(|child| each(cib, child, own, answers));
@@ -126,8 +151,7 @@ pub(crate) fn spared_by(
     if !unmanaged.lets_fence(options) {
         return Some(Spared::Maintenance);
     }
-    let is_maintained = evaluate::listed(cib, node)
-        .is_some_and(|entry| said(cib, entry.children(), Unmanaged::None) != Unmanaged::None);
+    let is_maintained = of_node(cib, node) != Unmanaged::None;
     (unmanaged == Unmanaged::Some || is_maintained).then_some(Spared::Unmanaged)
 }
 

@@ -57,6 +57,32 @@ fn a_deleted_resource_that_is_refreshed_in_maintenance_is_never_stopped() {
     }
 }
 
+/// A script does not wait between the manual's steps.
+#[test]
+fn a_parameter_that_is_changed_in_maintenance_and_refreshed_at_once_restarts_nothing() {
+    for pause_ms in [0, 10_000] {
+        let mut stage = serving_on("a");
+        stage.pass(10_000);
+        // From now on, a probe finds the resource running.
+        stage.obey = false;
+        stage.ran.clear();
+        stage.ask(option("maintenance-mode", "true"));
+        stage.pass(pause_ms);
+        stage.ask(resources(&[("old", "/changed")]));
+        stage.ask(Request::Cleanup {
+            resource: Some("old".to_owned()),
+            node: Some("a".into()),
+            failed_only: false,
+        });
+        stage.pass(1_000);
+        stage.ask(option("maintenance-mode", "false"));
+        stage.pass(2_000);
+        let ran = Vec::from_iter(stage.ran.iter().filter(|(resource, _)| resource == "old"));
+        let probe = ("old".to_owned(), "monitor".to_owned());
+        assert_eq!(ran, [&probe], "after {pause_ms} ms");
+    }
+}
+
 /// b has left in maintenance with `old` running. Then the configuration gets these resources, and maintenance ends.
 fn changed_while_b_is_away(all: &[(&str, &str)]) -> Stage {
     let mut stage = serving_on("b");
