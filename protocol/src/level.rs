@@ -21,6 +21,10 @@ impl Level {
     pub const OLDEST_SERVED: Self = Self(7);
     /// From this level on, every copy of a database has a relay, through which its replication is encrypted.
     pub const RELAYS: Self = Self(8);
+    /// From this level on, units are guarded. Earlier releases would never give a unit back.
+    pub const GUARDS: Self = Self(8);
+    /// From this level on, all nodes give an alert agent the value of a secret parameter.
+    pub const SECRETS_OF_ALERTS: Self = Self(8);
     /// The highest level that this program supports.
     pub const SUPPORTED: Self = Self(8);
 

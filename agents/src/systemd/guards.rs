@@ -31,8 +31,6 @@ use std::{
 
 /// The name of a guard. The script `postrm` of the packages has it too.
 pub const GUARD: &str = "50-systole-guard.conf";
-/// The feature level from which units are guarded. Earlier releases would never give a unit back.
-pub const LEVEL: u32 = 8;
 /// The permit of a unit that the cluster leaves to the administrator.
 const RELEASED: &str = "50-systole.released";
 /// The folder of the administrator's unit settings.

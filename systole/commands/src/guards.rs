@@ -6,6 +6,7 @@ use crate::{
 };
 use client::{Failure, agents, exit, output::print, source, time};
 use ocf_agents::guards::{self, Guards};
+use protocol::level::Level;
 use std::io;
 use transport::{
     config::{self, Config, Paths},
@@ -24,7 +25,8 @@ pub(crate) fn run(node: &str, level: u32) -> Result<u8, Failure> {
     let document = source::parse(&text, "the cluster's document")?;
     let runner = agents::runner();
     let packaged = |resource: &_| rivals::packaged(&runner, resource);
-    if let Some(guards) = Guards::of(&runner, &packaged).filter(|_| level >= guards::LEVEL) {
+    if let Some(guards) = Guards::of(&runner, &packaged).filter(|_| level >= Level::GUARDS.number())
+    {
         let mut tell = |line| print(&format!("{line}\n"));
         let done = guards.reconcile((&document, node, time::now_s()), &mut tell);
         done.map_err(|text| Failure::new(exit::ERROR, text))?;

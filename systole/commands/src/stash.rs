@@ -12,6 +12,7 @@ use client::{
 };
 use diagnosis::passwords::{self, Parameter};
 use proto::fencing::KeepRequest;
+use protocol::level::Level;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use std::{
     collections::BTreeMap,
@@ -40,7 +41,7 @@ impl Stash {
         let is_own = |it: &Path| it.metadata().is_ok_and(|it| it.uid() == user.as_raw());
         let level = daemon.view().ok().and_then(|it| it.feature_level);
         Self {
-            takes_alerts: level >= Some(passwords::LEVEL_FOR_ALERTS),
+            takes_alerts: level >= Some(Level::SECRETS_OF_ALERTS.number()),
             dir: (user.is_root() || dir.parent().is_some_and(is_own)).then_some(dir),
             new: BTreeMap::new(),
         }
@@ -90,7 +91,7 @@ impl Stash {
         for new in passwords::in_clear(after) {
             if earlier.like(&new).iter().all(|it| it.value != new.value) && !self.can_keep(&new) {
                 let when = match self.dir {
-                    Some(_) => format!("at feature level {}", passwords::LEVEL_FOR_ALERTS),
+                    Some(_) => format!("at feature level {}", Level::SECRETS_OF_ALERTS.number()),
                     None => "as root in the cluster".to_owned(),
                 };
                 report.line(&format!(

@@ -9,9 +9,6 @@ use cib::{
 };
 use std::collections::BTreeSet;
 
-/// The feature level from which all nodes give an alert agent the value of a reference.
-pub const LEVEL_FOR_ALERTS: u32 = 8;
-
 /// The sections whose parameters can be secret.
 pub const SECTIONS: [&str; 2] = ["resources", "alerts"];
 

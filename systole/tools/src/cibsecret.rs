@@ -16,6 +16,7 @@ use client::{
 };
 use diagnosis::passwords;
 use proto::fencing::KeepRequest;
+use protocol::level::Level;
 use protocol::{disclosure::Disclosure, request::Request};
 use scheduler::view::View;
 use std::{
@@ -280,7 +281,7 @@ impl Cluster {
 
     /// The file of an earlier value stays: the resource is stopped with it, and somebody may restore an earlier configuration.
     fn set(&mut self, parameter: &Parameter, value: &str) -> Result<(), Failure> {
-        let level = passwords::LEVEL_FOR_ALERTS;
+        let level = Level::SECRETS_OF_ALERTS.number();
         if passwords::is_of_alerts(parameter.owner(&self.document)?)
             && self.feature_level < Some(level)
         {

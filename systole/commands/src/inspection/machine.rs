@@ -1,8 +1,9 @@
 //! Reads the state of files, units and packages on this machine. Changes nothing.
 
 use crate::ocf::compare::digest;
-use ocf_agents::guards::{self, GUARD};
+use ocf_agents::guards::GUARD;
 use ocf_runner::systemd;
+use protocol::level::Level;
 use std::{
     collections::BTreeMap,
     fs,
@@ -220,7 +221,8 @@ pub(crate) fn host_addresses() -> io::Result<Vec<IpAddr>> {
 pub(super) fn installs_guards() -> bool {
     Config::load(&config::path(None)).is_ok_and(|Config { paths, .. }| {
         owns_units(&paths)
-            && transport::format::check(&paths.state_dir).is_ok_and(|it| it >= guards::LEVEL)
+            && transport::format::check(&paths.state_dir)
+                .is_ok_and(|it| it >= Level::GUARDS.number())
     })
 }
 
