@@ -1,10 +1,11 @@
-//! Has the settings of DRBD, NFS servers and virtual machines on this node checked again, and publishes those that are unsafe. A process
-//! of this executable does the work, and only if the configuration has such a server.
+//! Has the settings of DRBD, NFS servers, virtual machines and old Redis services checked again, and publishes those that are unsafe. A
+//! process of this executable does the work, and only if the configuration has such a server.
 
 use crate::{local_server::Client, safeguards::Safeguards};
 use cib::Element;
 use ocf_runner::{KnownProgram, UNSAFE_SETTINGS};
 use protocol::{
+    conversion,
     ids::NodeName,
     request::{PRIVATE, Request, Response},
 };
@@ -62,6 +63,10 @@ fn has_such_server(document: &Element) -> bool {
     let resources = document
         .child("configuration")
         .and_then(|it| it.child("resources"));
+    let mut tops = resources.into_iter().flat_map(Element::children);
+    if tops.any(|it| conversion::has_begun(it) || conversion::outdated_server(it).is_some()) {
+        return true;
+    }
     resources
         .into_iter()
         .flat_map(Element::descendants)

@@ -7,6 +7,7 @@ pub mod action;
 pub mod calls;
 pub mod cause;
 pub mod confirmation;
+pub mod conversion;
 pub mod copies;
 pub mod devices;
 pub mod disclosure;

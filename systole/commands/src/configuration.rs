@@ -236,7 +236,7 @@ pub(crate) fn set_transient(
         .map_err(of_daemon)
 }
 
-/// Erases the history and the fail counts of a resource that is no longer configured.
+/// Erases the history and the fail counts of a resource on all nodes. One that is still configured is probed again.
 pub(crate) fn forget(source: &mut Source, resource: &str) -> Result<(), Failure> {
     let request = Request::Cleanup {
         resource: Some(resource.to_owned()),

@@ -5,6 +5,7 @@
 
 mod exports;
 mod nfs_state;
+mod redis_agent;
 mod virtual_machine;
 
 use crate::inspection::{
@@ -76,7 +77,7 @@ pub(crate) fn recheck() -> Result<u8, Failure> {
         Need::all(&document, &node),
         View::of(&document, time::now_s()),
     );
-    let mut found = Vec::new();
+    let mut found = redis_agent::convert(&mut source, &document, &view)?;
     for need in needs.iter().filter(|it| !it.accepts_loss) {
         let is_here = |at: &_| view.nodes.get(*at).is_some_and(|it| it.name == node);
         let mut own = view

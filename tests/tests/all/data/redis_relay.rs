@@ -7,7 +7,7 @@ use tests::{
 };
 
 impl Redis {
-    fn wait_for_synchronous(&self, count: usize) {
+    pub(super) fn wait_for_synchronous(&self, count: usize) {
         let status = || self.0.status("alpha");
         let are_counted = || status().matches("standby, synchronous").count() == count;
         WAIT.until_or_show("the replicas count", are_counted, status);

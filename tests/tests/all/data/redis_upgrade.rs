@@ -1,6 +1,6 @@
-//! Tests that a Redis service of the last release is taken over without a restart, and keeps its data while the versions are mixed.
+//! Tests that a Redis service of an earlier release is taken over without a restart, and keeps its data while the versions are mixed.
 
-use super::{EVERY_WRITE_ON_DISK, NEEDED_BY_REDIS, Redis, WAIT};
+use super::{ADDRESS, EVERY_WRITE_ON_DISK, NEEDED_BY_REDIS, Redis, SNAPSHOTS, Site, WAIT};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -83,4 +83,77 @@ fn redis_fails_over_and_moves_between_the_releases() {
     redis.write(201..=300, 2);
     redis.kill_process();
     assert_eq!((redis.count(), site.cluster.fenced()), (300, 0));
+}
+
+/// A service as the first template for Redis has made it.
+const WITH_DEBIANS_AGENT: &str = r#"<configuration><resources>
+<clone id="db">
+  <primitive id="db-server" class="ocf" provider="heartbeat" type="redis">
+    <instance_attributes id="db-server-parameters">
+      <nvpair id="db-server-config" name="config" value="/run/lab/redis.conf"/>
+      <nvpair id="db-server-bin" name="bin" value="/run/lab/redis-server"/>
+    </instance_attributes>
+    <operations>
+      <op id="db-server-start" name="start" interval="0" timeout="120s"/>
+      <op id="db-server-monitor" name="monitor" interval="3s" role="Unpromoted" timeout="60s"/>
+      <op id="db-server-monitor-primary" name="monitor" interval="2s" role="Promoted" timeout="60s"/>
+    </operations>
+  </primitive>
+  <meta_attributes id="db-meta">
+    <nvpair id="db-service" name="systole-service" value="db"/>
+    <nvpair id="db-template" name="systole-template" value="redis"/>
+    <nvpair id="db-promotable" name="promotable" value="true"/>
+    <nvpair id="db-notify" name="notify" value="true"/>
+    <nvpair id="db-accept" name="accept_loss" value="true"/>
+  </meta_attributes>
+</clone>
+<primitive id="db-address" class="ocf" provider="systole" type="vip">
+  <instance_attributes id="db-address-parameters"><nvpair id="db-ip" name="ip" value="ADDRESS"/></instance_attributes>
+  <meta_attributes id="db-address-meta">
+    <nvpair id="db-address-service" name="systole-service" value="db"/>
+    <nvpair id="db-address-template" name="systole-template" value="redis"/>
+  </meta_attributes>
+</primitive></resources><constraints>
+<rsc_colocation id="db-with-primary" rsc="db-address" with-rsc="db" with-rsc-role="Promoted" score="INFINITY"/>
+</constraints></configuration>"#;
+
+#[test]
+#[ignore = "slow: starts Redis with Debian's agent, and lets it fail over"]
+fn a_service_of_the_first_template_gets_our_agent_without_a_restart() {
+    let Some(cluster) = Site::empty("Redis of the first template", NEEDED_BY_REDIS) else {
+        return;
+    };
+    Redis::install(&cluster, SNAPSHOTS);
+    let service = WITH_DEBIANS_AGENT.replace("ADDRESS", ADDRESS);
+    let file = cluster.lab.share("db.xml", &service);
+    let add_command = format!("cibadmin --modify --allow-create --xml-file {file}");
+    let added = cluster.run(&add_command);
+    let redis = Redis(Site {
+        cluster,
+        add_command,
+        added,
+    });
+    let (site, cluster) = (&redis.0, &redis.0.cluster);
+    redis.wait_for_replicas(2);
+    redis.write(1..=100, 2);
+    let servers = || NODES.map(|node| cluster.on(node, "pgrep -ox redis-server"));
+    let (before, first) = (servers(), site.primary());
+
+    cluster.run("crm_attribute -n maintenance-mode -v true");
+    cluster.run("crm_resource -r db --meta -d accept_loss");
+    redis.shows("changes the agent without a restart once it is out of maintenance");
+    cluster.run("crm_attribute -n maintenance-mode -D");
+    redis.wait_for_synchronous(2);
+    let resources = || cluster.run("cibadmin --query --scope resources");
+    WAIT.until("the maintenance has ended", || {
+        !resources().contains("maintenance")
+    });
+    assert!(!resources().contains(r#"provider="heartbeat""#));
+    cluster.rest();
+    assert_eq!((servers(), site.primary()), (before, first));
+
+    redis.write(101..=200, 0);
+    redis.kill_process();
+    assert_eq!((redis.count(), cluster.fenced()), (200, 0));
+    assert_ne!(site.primary(), first);
 }
