@@ -20,7 +20,7 @@ const NO_SESSION: (&str, &str) = ("XDG_SESSION_CLASS", "none");
 pub(crate) fn enter(group: &Path, program: &Path, arguments: &[OsString]) -> Failure {
     let mut command = Command::new(program);
     if (0..ATTEMPTS).any(|_| join(group).is_ok()) {
-        command.env(NO_SESSION.0, NO_SESSION.1);
+        command.envs((!needs_session(program)).then_some(NO_SESSION));
     } else {
         // The daemon takes a group that exists for one that was entered.
         let _ = fs::remove_dir(group);
@@ -33,6 +33,14 @@ pub(crate) fn enter(group: &Path, program: &Path, arguments: &[OsString]) -> Fai
         true => Failure::new(OcfCode::ErrInstalled, error.to_string()),
         false => error.to_string().into(),
     }
+}
+
+/// Only a login session tells `systemctl --user` where the user's systemd is. What that systemd starts is in no group of ours anyway.
+fn needs_session(agent: &Path) -> bool {
+    let text = cib::store::read_text(agent).unwrap_or_default();
+    ["systemctl --user", "systemd-run --user"]
+        .iter()
+        .any(|it| text.contains(it))
 }
 
 fn join(group: &Path) -> io::Result<()> {

@@ -3,13 +3,15 @@
 //!
 //! It must never pass on a document that the cluster has left behind, because that could give a unit back.
 
-use crate::{guards::inputs, local_server::Client, tasks::TaskRunner, threads};
+use crate::{
+    guards::inputs, local_server::Client, own_attribute::OwnAttribute, tasks::TaskRunner, threads,
+};
 use cib::Element;
 use ocf_runner::systemd;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::{
     sync::watch,
-    time::{Instant, sleep_until},
+    time::{Instant, sleep, sleep_until},
 };
 use transport::{config::Paths, log::Throttle};
 
@@ -29,6 +31,10 @@ pub(crate) fn are_needed(paths: &Paths) -> bool {
 pub(crate) async fn run(own: String, tasks: TaskRunner, client: Client, done: watch::Sender<u64>) {
     let (mut published, mut lists) = (client.published.clone(), client.members.lists());
     let (mut applied, mut due, log) = (None, Instant::now(), Throttle::default());
+    let (mut problem, mut units) = (
+        OwnAttribute::new(own.as_str().into(), systemd::UNGUARDED),
+        None,
+    );
     loop {
         let (change, level) = (
             published.borrow().configuration,
@@ -46,7 +52,10 @@ pub(crate) async fn run(own: String, tasks: TaskRunner, client: Client, done: wa
             };
             due = Instant::now() + AGAIN;
             if is_current {
-                match reconcile(&own, level, document, &tasks, &client).await {
+                units = units_changed_at();
+                let result = reconcile(&own, level, document, &tasks, &client).await;
+                problem.publish(&client, result.as_ref().err()).await;
+                match result {
                     Ok(changes) => changes.lines().for_each(|line| tracing::info!("{line}")),
                     Err(reason) => log.warn(&format!("systemd may start a unit without the cluster, because its guard cannot be updated: {reason}")),
                 }
@@ -58,11 +67,33 @@ pub(crate) async fn run(own: String, tasks: TaskRunner, client: Client, done: wa
             changed = published.wait_for(|it| it.configuration != change) => changed.is_err(),
             changed = lists.changed() => changed.is_err(),
             () = sleep_until(due) => false,
+            () = released_unit_may_have_started(units) => {
+                due = Instant::now();
+                false
+            }
         };
         if has_ended {
             return;
         }
     }
+}
+
+/// Returns once any unit has started or stopped, if some unit is released. `known` is from [`units_changed_at`].
+async fn released_unit_may_have_started(known: Option<SystemTime>) {
+    let folder = systemd::runtime_units(&ocf_runner::Config::default().systemd_dir);
+    if systemd::units_with(&folder, systemd::RELEASED).is_empty() {
+        return std::future::pending().await;
+    }
+    sleep(AGAIN).await;
+    while units_changed_at() == known {
+        sleep(AGAIN).await;
+    }
+}
+
+/// systemd has a link in this folder for each unit that runs.
+fn units_changed_at() -> Option<SystemTime> {
+    let folder = ocf_runner::Config::default().systemd_dir.join("units");
+    folder.metadata().and_then(|it| it.modified()).ok()
 }
 
 async fn reconcile(

@@ -33,6 +33,7 @@ mod log_mark;
 mod log_store;
 pub mod machine;
 mod metrics;
+mod own_attribute;
 mod peer_host;
 mod peer_link;
 mod peer_server;

@@ -1,14 +1,10 @@
 //! Has the settings of DRBD, NFS servers, virtual machines and old Redis services checked again, and publishes those that are unsafe. A
 //! process of this executable does the work, and only if the configuration has such a server.
 
-use crate::{local_server::Client, safeguards::Safeguards};
+use crate::{local_server::Client, own_attribute::OwnAttribute, safeguards::Safeguards};
 use cib::Element;
 use ocf_runner::{KnownProgram, UNSAFE_SETTINGS};
-use protocol::{
-    conversion,
-    ids::NodeName,
-    request::{PRIVATE, Request, Response},
-};
+use protocol::{conversion, ids::NodeName};
 use std::time::Duration;
 use tokio::time::sleep;
 use transport::log::Throttle;
@@ -21,8 +17,9 @@ const AT_LEAST: Duration = Duration::from_secs(2);
 
 /// Runs as long as the daemon does.
 pub(crate) async fn run(own: NodeName, safeguards: Safeguards, client: Client) {
-    let (mut published, log, mut said) = (client.published.clone(), Throttle::default(), None);
-    loop {
+    let (mut published, log) = (client.published.clone(), Throttle::default());
+    let mut attribute = OwnAttribute::new(own, UNSAFE_SETTINGS);
+    while published.has_changed().is_ok() {
         sleep(AT_LEAST).await;
         let configuration = published.borrow().configuration;
         let is_needed = has_such_server(&client.whole(client.document()).await.0);
@@ -31,18 +28,7 @@ pub(crate) async fn run(own: NodeName, safeguards: Safeguards, client: Client) {
             false => Ok(String::new()),
         };
         match found {
-            Ok(found) if said.as_ref() != Some(&found) => {
-                let request = Request::Attribute {
-                    node: own.clone(),
-                    name: format!("{PRIVATE}{UNSAFE_SETTINGS}"),
-                    value: Some(found.clone()).filter(|it| !it.is_empty()),
-                };
-                match client.calls.call(request, None).await {
-                    Ok(Response::Refused(_)) => continue,
-                    Ok(_) => said = Some(found),
-                    Err(_) => return,
-                }
-            }
+            Ok(found) if !attribute.publish(&client, Some(&found)).await => continue,
             Ok(_) => {}
             Err(reason) => log.warn(&format!(
                 "cannot check the settings of this node's servers: {reason}; trying again"

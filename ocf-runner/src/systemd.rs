@@ -5,7 +5,9 @@
 use crate::{Config, action::Action, environment, programs::KnownProgram};
 use process::Program;
 use std::{
+    collections::BTreeSet,
     ffi::OsString,
+    fs,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -14,6 +16,10 @@ use std::{
 pub const MANAGED: &str = "50-systole.conf";
 /// The drop-in of a unit that an OCF agent needs to stop its resource.
 pub const NEEDED: &str = "50-systole-needed.conf";
+/// The file among the drop-ins of a guarded unit that the cluster leaves to the administrator.
+pub const RELEASED: &str = "50-systole.released";
+/// The private node attribute in which a node says why its guards are not as they should be.
+pub const UNGUARDED: &str = "systole-unguarded";
 /// All drop-ins that the cluster writes.
 pub const DROP_INS: [&str; 2] = [MANAGED, NEEDED];
 
@@ -113,6 +119,16 @@ pub fn runtime_units(systemd_dir: &Path) -> PathBuf {
 #[must_use]
 pub fn runtime_file(systemd_dir: &Path, unit: &str, name: &str) -> PathBuf {
     runtime_units(systemd_dir).join(format!("{unit}.d/{name}"))
+}
+
+/// Returns the units that have a file of this name among their drop-ins in a folder.
+#[must_use]
+pub fn units_with(folder: &Path, name: &str) -> BTreeSet<String> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let having = entries.filter(|it| it.path().join(name).exists());
+    having
+        .filter_map(|it| Some(it.file_name().to_str()?.strip_suffix(".d")?.to_owned()))
+        .collect()
 }
 
 /// Whether systemd is running on this machine.

@@ -20,7 +20,10 @@ use super::{
 use cib::Element;
 use decision::{Decision, Guard, Machine};
 use host::file::Options;
-use ocf_runner::{Action, Agent, Runner, systemd::MANAGED};
+use ocf_runner::{
+    Action, Agent, Runner,
+    systemd::{MANAGED, RELEASED, units_with},
+};
 use std::{
     collections::BTreeSet,
     fs::{self, File},
@@ -29,10 +32,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The name of a guard. The script `postrm` of the packages has it too.
-pub const GUARD: &str = "50-systole-guard.conf";
-/// The permit of a unit that the cluster leaves to the administrator.
-const RELEASED: &str = "50-systole.released";
+/// The name of a guard. It sorts last, because a later drop-in can delete all conditions. The script `postrm` of the packages has it too.
+pub const GUARD: &str = "zz-systole-guard.conf";
 /// The folder of the administrator's unit settings.
 const PERSISTENT_UNITS: &str = "/etc/systemd/system";
 
@@ -99,6 +100,7 @@ impl<'a> Guards<'a> {
     }
 
     /// Makes the guards, the releases and the aliases of this machine fit the configuration. `tell` gets a line for each change.
+    /// `started` gets each resource whose unit somebody else has started under a release, once for each such start.
     ///
     /// # Errors
     /// A file cannot be changed, or systemd refuses. Everything else has been done then.
@@ -106,6 +108,7 @@ impl<'a> Guards<'a> {
         &self,
         (document, node, now_s): (&Element, &str, i64),
         tell: &mut dyn FnMut(String),
+        started: &mut dyn FnMut(&str) -> Result<(), String>,
     ) -> Result<(), String> {
         let _turn = take_turn(&self.manager)?;
         let resources = resources::of(document, node, now_s);
@@ -137,6 +140,12 @@ impl<'a> Guards<'a> {
             let removed = remove(&self.manager.file(unit, RELEASED));
             changes.note(removed, format!("the release of {unit} has ended"));
         }
+        for unit in released.union(&decision.released) {
+            if let Some(resource) = decision.resources.get(unit) {
+                let told = self.tell_of_start(unit, &mut || started(resource));
+                changes.failures.extend(told.err());
+            }
+        }
         for (unit, guard) in &decision.guards {
             self.close_if_forbidden(unit, guard, &mut changes);
         }
@@ -151,10 +160,37 @@ impl<'a> Guards<'a> {
         if fs::read_to_string(&path).is_ok_and(|old| old == text) {
             // The last run may have ended before its reload.
             let loaded = self.look(unit);
-            changes.needs_reload |= loaded.load_state == "loaded" && !loaded.knows_drop_in(GUARD);
+            let is_read = loaded.knows_drop_in(GUARD);
+            changes.needs_reload |= loaded.load_state == "loaded" && !is_read;
+            if is_read && loaded.load_state == "loaded" && !Guard::is_in_force(&loaded) {
+                let text =
+                    format!("a drop-in that sorts after {GUARD} deletes the conditions of {unit}");
+                changes.failures.push(text);
+            }
         } else {
             let written = drop_ins::write_as(&path, &text, Options::synced(0o644));
             changes.of_units(written, format!("only the cluster can start {unit}"));
+        }
+    }
+
+    /// Nothing monitors a resource where the cluster has not started it, so a second server would stay for good. The file of a release
+    /// holds the time of the last start that was told.
+    fn tell_of_start(
+        &self,
+        name: &str,
+        tell: &mut dyn FnMut() -> Result<(), String>,
+    ) -> Result<(), String> {
+        let (unit, release) = (self.look(name), self.manager.file(name, RELEASED));
+        let start = unit.changed_us.to_string();
+        let is_known = drop_ins::is_managed(&self.manager, name)
+            || fs::read_to_string(&release).is_ok_and(|it| it == start);
+        if unit.is_down() || is_known {
+            return Ok(());
+        }
+        tell()?;
+        match release.exists() {
+            true => drop_ins::write(&release, &start),
+            false => Ok(()),
         }
     }
 
@@ -211,6 +247,12 @@ pub fn give_all_back(tell: &mut dyn FnMut(String)) -> Result<(), String> {
     changes.give_back(guarded_units().iter());
     changes.load();
     changes.finish()
+}
+
+/// Returns whether guards can be written on this machine.
+#[must_use]
+pub fn can_be_written() -> bool {
+    rustix::fs::access(PERSISTENT_UNITS, rustix::fs::Access::WRITE_OK).is_ok()
 }
 
 /// Returns the units that have a guard on this machine.
@@ -289,15 +331,6 @@ fn take_turn(manager: &Manager) -> Result<File, String> {
 
 fn guard_file(unit: &str) -> PathBuf {
     Path::new(PERSISTENT_UNITS).join(format!("{unit}.d/{GUARD}"))
-}
-
-/// Returns the units that have a file of this name among their drop-ins in a folder.
-fn units_with(folder: &Path, name: &str) -> BTreeSet<String> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let having = entries.filter(|it| it.path().join(name).exists());
-    having
-        .filter_map(|it| Some(it.file_name().to_str()?.strip_suffix(".d")?.to_owned()))
-        .collect()
 }
 
 fn remove(path: &Path) -> Result<(), String> {

@@ -211,6 +211,7 @@ fn unit_from(name: &str, properties: &HashMap<&str, Variant<'_>>) -> Unit {
         _ => None,
     };
     let changed_us = properties.get("StateChangeTimestampMonotonic");
+    let next_elapse_us = properties.get("NextElapseUSecRealtime");
     let exit_status = properties.get("ExecMainStatus");
     Unit {
         name: name.to_owned(),
@@ -233,11 +234,27 @@ fn unit_from(name: &str, properties: &HashMap<&str, Variant<'_>>) -> Unit {
         is_enabled: text("UnitFileState").is_some_and(|it| it == "enabled"),
         is_pulled_in: !list(&["WantedBy", "RequiredBy"]).is_empty(),
         drop_in_paths: list(&["DropInPaths"]),
+        conditions: properties.get("Conditions").map_or_default(conditions),
         needs_reload: flag("NeedDaemonReload") == Some(true),
         pulled_in: list(&["Requires", "Wants", "BindsTo"]),
         parts: list(&["ConsistsOf", "BoundBy"]),
         triggered_by: list(&["TriggeredBy"]),
         triggers: list(&["Triggers"]),
+        next_elapse_us: next_elapse_us
+            .and_then(|it| it.try_into().ok())
+            .unwrap_or(0),
+    }
+}
+
+/// Each entry has the kind of a condition, two flags, the argument and the last result.
+fn conditions(value: &Variant<'_>) -> Vec<String> {
+    let argument = |entry: &Variant<'_>| match entry {
+        Variant::Structure(entry) => String::try_from(entry.fields().get(3)?).ok(),
+        _ => None,
+    };
+    match value {
+        Variant::Array(all) => all.iter().filter_map(argument).collect(),
+        _ => Vec::new(),
     }
 }
 

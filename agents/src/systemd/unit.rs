@@ -35,6 +35,8 @@ pub(super) struct Unit {
     /// Another unit starts it, as `sockets.target` starts an enabled socket.
     pub(super) is_pulled_in: bool,
     pub(super) drop_in_paths: Vec<String>,
+    /// The arguments of its conditions, such as a path.
+    pub(super) conditions: Vec<String>,
     /// Its files have changed since systemd has read them.
     pub(super) needs_reload: bool,
     /// The units that start with it: `Requires=`, `Wants=` and `BindsTo=`.
@@ -45,6 +47,8 @@ pub(super) struct Unit {
     pub(super) triggered_by: Vec<String>,
     /// The units that it can start.
     pub(super) triggers: Vec<String>,
+    /// The next time in the calendar of a timer, in microseconds since the epoch; 0 if there is none.
+    pub(super) next_elapse_us: u64,
 }
 
 /// Whether a name is that of a service or a target. Only those can have a server or group other units.

@@ -4,14 +4,24 @@ use crate::{
     inspection::{machine::owns_units, rivals},
     report::Report,
 };
-use client::{Failure, agents, exit, output::print, source, time};
+use cib::Element;
+use client::{
+    Failure, agents, exit,
+    output::print,
+    source::{self, Source},
+    time,
+};
 use ocf_agents::guards::{self, Guards};
-use protocol::level::Level;
-use std::io;
+use protocol::{level::Level, request::Request};
+use scheduler::{base_name, view::View};
+use std::{io, time::Duration};
 use transport::{
     config::{self, Config, Paths},
     lock,
 };
+
+/// A cluster without a quorum does not answer, and the other guards must not wait for it.
+const PROBE_LIMIT: Duration = Duration::from_secs(5);
 
 /// `systole node guards`, by which crmd updates the guards. The document comes on standard input, and each change goes to standard output.
 /// Below the feature level of guards, nothing is changed.
@@ -28,10 +38,33 @@ pub(crate) fn run(node: &str, level: u32) -> Result<u8, Failure> {
     if let Some(guards) = Guards::of(&runner, &packaged).filter(|_| level >= Level::GUARDS.number())
     {
         let mut tell = |line| print(&format!("{line}\n"));
-        let done = guards.reconcile((&document, node, time::now_s()), &mut tell);
+        let mut probe = |id: &str| {
+            probe(&document, id, node).map_err(|it| format!("cannot have {id} probed: {}", it.text))
+        };
+        let done = guards.reconcile((&document, node, time::now_s()), &mut tell, &mut probe);
         done.map_err(|text| Failure::new(exit::ERROR, text))?;
     }
     Ok(exit::OK)
+}
+
+/// Has a resource probed on this node, unless the cluster knows that it runs here.
+fn probe(document: &Element, id: &str, node: &str) -> Result<(), Failure> {
+    let view = View::of(document, time::now_s());
+    let instances = view.resources.iter().filter(|it| base_name(&it.id) == id);
+    if instances
+        .flat_map(|it| &it.running_on)
+        .any(|at| view.nodes[*at].name == node)
+    {
+        return Ok(());
+    }
+    let request = Request::Cleanup {
+        resource: Some(id.to_owned()),
+        node: Some(node.into()),
+        failed_only: false,
+    };
+    let mut source = Source::from_environment()?;
+    let answer = source.live()?.request(&request, Some(PROBE_LIMIT));
+    answer.map(drop).map_err(source::of_daemon)
 }
 
 /// `systole node unguard`.

@@ -40,6 +40,8 @@ pub(super) struct Decision {
     pub(super) guards: BTreeMap<String, Guard>,
     /// The owners of guards that the administrator may start.
     pub(super) released: BTreeSet<String>,
+    /// The resource of each owner of a guard.
+    pub(super) resources: BTreeMap<String, String>,
     /// Resources, each with a packaged unit that gets no new guard although it may start the same server.
     pub(super) doubtful: BTreeSet<(String, String)>,
 }
@@ -84,7 +86,7 @@ impl Decision {
                 }
                 match claim.is_shared {
                     true => shared.extend(claim.units),
-                    false => decision.add(&claim, resource.is_released, present),
+                    false => decision.add(&claim, resource, present),
                 }
             }
         }
@@ -92,7 +94,8 @@ impl Decision {
         decision
     }
 
-    fn add(&mut self, claim: &Claim, is_released: bool, present: &BTreeSet<String>) {
+    fn add(&mut self, claim: &Claim, resource: &Resource, present: &BTreeSet<String>) {
+        let is_released = resource.is_released;
         let may_install = claim.is_certain && !is_released;
         for (place, unit) in claim.units.iter().enumerate() {
             if !may_install && !present.contains(unit) {
@@ -100,6 +103,8 @@ impl Decision {
             }
             let guard = self.guards.entry(unit.clone()).or_default();
             guard.owners.insert(claim.owner.clone());
+            self.resources
+                .insert(claim.owner.clone(), resource.id.clone());
             guard.is_packaged |= claim.is_packaged;
             guard.is_resource |= !claim.is_packaged && place == 0;
             if is_released {
@@ -185,6 +190,11 @@ impl Guard {
             text.push_str("[Service]\nRestart=no\n");
         }
         text
+    }
+
+    /// Whether systemd has the condition of a guard for this unit.
+    pub(super) fn is_in_force(unit: &Unit) -> bool {
+        unit.conditions.iter().any(|it| it.ends_with(PERMITS))
     }
 
     /// Whether the unit is a socket that must not stay open without a permit. The cluster stops a resource itself. A running service that

@@ -105,8 +105,9 @@ impl Members {
         if !was_complete || self.is_empty() {
             new.extend(query.by_pid_file());
         }
-        new.extend(search::descendants(&new));
         let in_group = self.in_group();
+        new.extend(search::switched_users(&in_group));
+        new.extend(search::descendants(&new));
         new.retain(|it| !in_group.contains(&it.id()));
         self.change(|found| found.extend(new));
         self.state().is_complete = true;

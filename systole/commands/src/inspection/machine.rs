@@ -221,6 +221,7 @@ pub(crate) fn host_addresses() -> io::Result<Vec<IpAddr>> {
 pub(super) fn installs_guards() -> bool {
     Config::load(&config::path(None)).is_ok_and(|Config { paths, .. }| {
         owns_units(&paths)
+            && ocf_agents::guards::can_be_written()
             && transport::format::check(&paths.state_dir)
                 .is_ok_and(|it| it >= Level::GUARDS.number())
     })

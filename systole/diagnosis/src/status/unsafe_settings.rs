@@ -1,4 +1,4 @@
-//! The problems of servers whose settings lose writes or locks.
+//! The problems of servers whose settings lose writes or locks, and of units that lack their guard.
 
 use super::problems::{Problem, problem};
 use crate::unsafe_settings::UnsafeSetting;
@@ -25,5 +25,14 @@ pub(super) fn problems(source: &mut Source) -> Vec<Problem> {
             format!("{next}; to accept the risk: systole service set {resource} --meta accept_loss=true"),
         )
     });
-    problems.collect()
+    let unguarded = all
+        .iter()
+        .filter(|it| it.1 == ocf_runner::systemd::UNGUARDED);
+    let unguarded = unguarded.map(|(node, _, reason)| {
+        problem(
+            format!("On {node}, a boot or a package can start a second server behind the cluster's back: {reason}."),
+            "correct that, and the node installs the guards of its units within a minute",
+        )
+    });
+    problems.chain(unguarded).collect()
 }

@@ -2,7 +2,7 @@
 
 use super::{Units, unit};
 use tests::{
-    assert_has,
+    Wait, assert_has,
     cluster::{NODES, eventually},
     executable,
     hosts::Hosts,
@@ -12,7 +12,7 @@ const SERVER: &str = "[Service]\nExecStart=/bin/sleep 4711\n";
 const AT_BOOT: &str = "[Install]\nWantedBy=multi-user.target\n";
 /// The units of the service: its own, the instance that it groups, and its socket.
 const OWN: [&str; 3] = ["shop", "worker@own", "shop.socket"];
-const GUARDS: &str = "find /etc/systemd/system -name 50-systole-guard.conf | wc -l";
+const GUARDS: &str = "find /etc/systemd/system -name zz-systole-guard.conf | wc -l";
 
 impl Units {
     /// All units are enabled, as a package leaves them, except that `log` has lost the alias which its socket needs.
@@ -175,4 +175,72 @@ fn only_the_cluster_starts_a_unit_that_must_run_on_one_node() {
     units.the_administrator_moves_it_in_maintenance();
     units.a_stopped_node_can_be_unguarded();
     units.a_node_that_was_away_gives_it_back();
+}
+
+impl Units {
+    fn status_has(&self, words: &str) {
+        let status = || self.0.sh("alpha", "systole status").text;
+        Wait::USUAL.until_or_show(words, || status().contains(words), status);
+    }
+
+    fn a_second_server_from_a_maintenance_does_not_stay(&self) {
+        self.0
+            .on("alpha", "crm_attribute -n maintenance-mode -v true");
+        eventually("it is released", || self.starts_by_hand("beta"));
+        let places = || self.0.on("alpha", "crm_resource --locate -r web");
+        eventually("the cluster knows of both", || places().contains("beta"));
+        self.0.on("alpha", "crm_attribute -n maintenance-mode -D");
+        self.rest();
+        let servers = NODES.into_iter().filter(|it| self.is_active(it, "shop"));
+        assert_eq!(servers.count(), 1);
+        self.0
+            .on("alpha", "systole service move web alpha --yes --hold 0");
+    }
+
+    fn a_failure_that_is_ignored_leaves_the_start_to_the_administrator(&self) {
+        let monitor = r#"<op id="web-monitor-10s" interval="1s" on-fail="ignore"/>"#;
+        self.0.on(
+            "alpha",
+            &format!("cibadmin --modify --xml-text '{monitor}'"),
+        );
+        self.rest();
+        self.0.on("alpha", "systemctl stop shop.socket shop");
+        eventually("the monitor has failed", || {
+            self.0
+                .on("alpha", "crm_mon -1")
+                .contains("Failed Resource Actions")
+        });
+        assert!(self.starts_by_hand("alpha"));
+    }
+
+    fn a_guard_without_effect_is_a_problem(&self) {
+        self.0.on(
+            "beta",
+            "cd /etc/systemd/system/shop.service.d && mv override.conf zzz.conf && systemctl daemon-reload",
+        );
+        // Any change of the resources has the guards updated.
+        self.0
+            .on("alpha", "crm_resource -r log --meta -p priority -v 1");
+        self.status_has("On beta, a boot or a package can start a second server");
+    }
+}
+
+#[test]
+#[ignore = "slow: boots three hosts, and waits for several updates of their guards"]
+fn no_second_server_gets_past_a_guard_unnoticed() {
+    let test = "ways past the guards";
+    let Some(hosts) = executable(test).and_then(|program| Hosts::boot(test, &program, &[])) else {
+        return;
+    };
+    hosts.form_cluster("guards");
+    let units = Units(hosts);
+    units.install_shop();
+    units.everywhere(
+        "cd /etc/systemd/system && mkdir shop.service.d && printf '[Unit]\\nConditionPathExists=\\n' >shop.service.d/override.conf",
+    );
+    units.add_shop();
+    assert!(!units.starts_by_hand("beta"));
+    units.a_second_server_from_a_maintenance_does_not_stay();
+    units.a_failure_that_is_ignored_leaves_the_start_to_the_administrator();
+    units.a_guard_without_effect_is_a_problem();
 }
