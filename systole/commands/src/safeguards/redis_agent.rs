@@ -26,37 +26,50 @@ const PROBES: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Takes the next step for each such service, if this node is the coordinator. Returns those that have to wait.
-pub(super) fn convert(
-    source: &mut Source,
-    document: &Element,
-    view: &View,
-) -> Result<Vec<UnsafeSetting>, Failure> {
+pub(super) fn convert(source: &mut Source, document: &Element, view: &View) -> Vec<UnsafeSetting> {
     let own = source.own_node();
-    if !view.nodes.iter().any(|it| it.is_dc && it.name == own) {
-        return Ok(Vec::new());
-    }
-    let mut waiting = Vec::new();
-    for top in config::section(document, "resources") {
-        if conversion::has_begun(top) {
-            finish(source, top)?;
-        }
-        let Some(server) = conversion::outdated_server(top).and_then(Element::id) else {
-            continue;
+    let is_coordinator = view.nodes.iter().any(|it| it.is_dc && it.name == own);
+    let tops = config::section(document, "resources").filter(|_| is_coordinator);
+    let waiting = tops.filter_map(|top| {
+        let next = match step(source, (document, view), top) {
+            Ok(condition) => format!(
+                "the cluster changes the agent without a restart once {}",
+                condition?
+            ),
+            Err(failure) => format!(
+                "the cluster keeps trying to change the agent: {}",
+                failure.text
+            ),
         };
+        Some(UnsafeSetting {
+            resource: top.child("primitive")?.id()?.to_owned(),
+            what: "it has Debian's agent, so a failover can lose the last writes".to_owned(),
+            next,
+        })
+    });
+    waiting.collect()
+}
+
+/// Returns the condition for which this resource's conversion waits.
+fn step(
+    source: &mut Source,
+    (document, view): (&Element, &View),
+    top: &Element,
+) -> Result<Option<&'static str>, Failure> {
+    let accepts_loss = |server: &&str| {
         let values = Values::of(document, time::now_s(), server, None);
-        if values.is_some_and(|it| need::accepts_loss(&it.meta)) {
-            continue;
-        }
-        match hindrance(source, document, view, server)? {
-            None => begin(source, top).and_then(|()| finish(source, top))?,
-            Some(condition) => waiting.push(UnsafeSetting {
-                resource: server.to_owned(),
-                what: "it has Debian's agent, so a failover can lose the last writes".to_owned(),
-                next: format!("the cluster changes the agent without a restart once {condition}"),
-            }),
-        }
+        values.is_some_and(|it| need::accepts_loss(&it.meta))
+    };
+    let server = conversion::outdated_server(top).and_then(Element::id);
+    match server.filter(|it| !accepts_loss(it)) {
+        Some(server) => match hindrance(source, document, view, server)? {
+            None => begin(source, top)?,
+            condition => return Ok(condition),
+        },
+        None if conversion::has_begun(top) => {}
+        None => return Ok(None),
     }
-    Ok(waiting)
+    finish(source, top).map(|()| None)
 }
 
 /// Returns what must be true first. Nothing fails over during the conversion, and our agent takes the copies as it finds them.

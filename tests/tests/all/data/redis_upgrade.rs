@@ -152,7 +152,7 @@ fn a_service_of_the_first_template_gets_our_agent_without_a_restart() {
     cluster.rest();
     assert_eq!((servers(), site.primary()), (before, first));
 
-    redis.write(101..=200, 0);
+    redis.write(101..=200, 2);
     redis.kill_process();
     assert_eq!((redis.count(), cluster.fenced()), (200, 0));
     assert_ne!(site.primary(), first);
