@@ -84,6 +84,11 @@ impl Cluster {
         self.source.document().map_err(|failure| failure.text)
     }
 
+    /// A file has no feature level.
+    pub(crate) fn feature_level(&mut self) -> Option<u32> {
+        self.source.live().ok()?.view().ok()?.feature_level
+    }
+
     /// The clone around the agent's primitive.
     fn clone_element(&self) -> Option<&Element> {
         self.parts.descendants().find(|e| {
@@ -336,7 +341,16 @@ impl Cluster {
         self.swap_properties(&[(name, name, value)])
     }
 
-    /// The same for several properties in one step. Each has the id of the set that it gets if it is new, its name and its value.
+    /// Deletes a cluster property that has a set of its own.
+    pub(crate) fn delete_property(&mut self, name: &str) -> Result<(), String> {
+        let set = Element::new("cluster_property_set").with_attr("id", name);
+        let operation = Operation::new(Action::Delete, Some(set));
+        let action = operation.action.to_string();
+        let changed = self.source.change(&operation, &action, Some(LIMIT));
+        changed.map_err(|error| refusal(name, error))
+    }
+
+    /// Like [`Self::swap_property`], but for several properties in one step. Each has the id of the set that it gets if it is new, its name and its value.
     pub(crate) fn swap_properties(&mut self, all: &[(&str, &str, &str)]) -> Result<(), String> {
         let mut path = "/cib/configuration/crm_config".to_owned();
         let mut section = Element::new("crm_config");
@@ -359,9 +373,13 @@ impl Cluster {
         let action = operation.action.to_string();
         let changed = self.source.change(&operation, &action, Some(LIMIT));
         self.refresh()?;
-        changed.map_err(|error| match error {
-            ChangeError::Other(failure) => format!("cannot change {name}: {}", failure.text),
-            _ => format!("cannot change {name}: the configuration does not allow it"),
-        })
+        changed.map_err(|error| refusal(name, error))
+    }
+}
+
+fn refusal(property: &str, error: ChangeError) -> String {
+    match error {
+        ChangeError::Other(failure) => format!("cannot change {property}: {}", failure.text),
+        _ => format!("cannot change {property}: the configuration does not allow it"),
     }
 }

@@ -14,6 +14,7 @@ mod cluster;
 mod control_group;
 pub mod hang;
 mod interfaces;
+pub mod job;
 mod listening;
 pub mod mariadb;
 pub mod notify;
@@ -52,6 +53,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     let call = Call::from_environment();
     let result = match words.as_slice() {
         ["check", action] => check::run(action, &call),
+        ["job", action] => job::run(action, &call),
         ["notify", action] => notify::run(action, &call),
         ["announce", count, pause_ms, places @ ..] => announce::run(count, pause_ms, places)
             .map(|()| OcfCode::Success)
@@ -65,7 +67,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         ["redis", action] => replicated::run::<redis::Instance>(action, &call),
         ["postgresql", action] => replicated::run::<postgresql::Instance>(action, &call),
         ["mariadb", action] => replicated::run::<mariadb::Instance>(action, &call),
-        ["systemd", words @ ..] => systemd::run(words),
+        ["systemd", words @ ..] => systemd::run(words, &call),
         ["observe", kind] => observe::report(kind, &call),
         ["forget", _] => observe::forget(&call),
         _ => Err(Failure::new(
@@ -87,6 +89,7 @@ mod tests {
             redis::LAST_PRIMARY,
             replicated::READABLE,
             check::FAILED,
+            cib::notes::OF_JOB,
             cib::routes::RECORD,
             cib::routes::SHORTAGE,
         ];

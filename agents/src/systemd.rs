@@ -20,9 +20,10 @@ mod record;
 mod server;
 mod stall;
 mod stop;
+mod timer;
 mod unit;
 
-use crate::call::Failure;
+use crate::call::{Call, Failure};
 use manager::{Job, Manager};
 use ocf_runner::{
     OcfCode,
@@ -45,17 +46,19 @@ const JOURNAL_OF_A_MONITOR: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 struct Operation {
     request: Request,
+    call: Call,
     manager: Manager,
     began: Instant,
 }
 
 /// Runs `systole agent systemd WORDS…`.
-pub(crate) fn run(words: &[&str]) -> Result<OcfCode, Failure> {
+pub(crate) fn run(words: &[&str], call: &Call) -> Result<OcfCode, Failure> {
     let wrong = || Failure::new(OcfCode::ErrArgs, "to operate a unit, use ocf-runner");
     let request = Request::parse(words).ok_or_else(wrong)?;
     let operation = Operation {
         manager: Manager::at(&request.systemd_dir),
         request,
+        call: call.clone(),
         began: Instant::now(),
     };
     operation.run().map(|()| OcfCode::Success)
@@ -100,14 +103,23 @@ impl Operation {
         let Some((code, text)) = unit.failure(&left) else {
             if self.request.verb == Verb::Adopt {
                 drop_ins::adopt(self, &unit);
+                if let Some(text) = timer::is_job(self)
+                    .then(|| timer::follow(self, &unit))
+                    .flatten()
+                {
+                    return Err(Failure::new(OcfCode::Degraded, text));
+                }
             }
             return stall::failure(self, &unit).map_or(Ok(()), |text| Err(text.into()));
         };
         let has_ended = unit.is("deactivating")
             || unit.is("failed")
             || unit.is("inactive") && self.is_resource(self.name());
-        // No stop may follow, as after a move by hand in maintenance. The unit must not keep its permit then.
-        if self.request.verb == Verb::Adopt && code == OcfCode::NotRunning {
+        // No stop may follow, as after a move by hand in maintenance. The unit must not keep its permit then. But if the cluster takes no
+        // action on a failure, the resource stays on this node, and only the administrator can start it again.
+        let stays = self.call.is_recurring()
+            && matches!(self.call.meta("on_fail"), Some("ignore" | "block"));
+        if self.request.verb == Verb::Adopt && code == OcfCode::NotRunning && !stays {
             drop_ins::withdraw_permit(self);
         }
         Err(match has_ended && left.is_empty() {
@@ -122,6 +134,9 @@ impl Operation {
         drop_ins::protect(self);
         let unit = drop_ins::load(self);
         self.open_sockets(&unit);
+        if timer::is_job(self) && unit.is_down() {
+            timer::take_over(self, &unit)?;
+        }
         if let Err(failure) = self.manager.run(Job::Start, self.name()) {
             let unit = self.manager.look_or_guess(self.name());
             return Err(explained(failure, &unit.id));

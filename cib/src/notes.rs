@@ -1,4 +1,4 @@
-//! What the agents of replicated services note in the configuration, some of them at every monitor.
+//! What the agents of replicated services and of jobs note in the configuration, some of them at every monitor.
 //!
 //! These cluster properties and node attributes are no change by a person. They are recognised by their names.
 
@@ -6,6 +6,9 @@ use crate::{Element, options::clone::PROMOTABLE, value};
 
 /// How the names of SAP HANA's attributes begin. Other agents name theirs after the resource.
 pub const OF_HANA: [&str; 2] = ["hana_", "lpa_"];
+
+/// What follows the id of a job in the name of the cluster property with its last run.
+pub const OF_JOB: &str = "-systole-last-run";
 
 /// The sections that have notes.
 const SECTIONS: [&str; 2] = ["crm_config", "nodes"];
@@ -37,6 +40,7 @@ pub fn without(document: &Element) -> Element {
         let name = pair.attr("name").filter(|_| pair.name() == "nvpair");
         name.is_some_and(|name| {
             OF_HANA.iter().any(|start| name.starts_with(start))
+                || name.ends_with(OF_JOB)
                 || ids.iter().any(|id| mentions(name, id))
         })
     };
@@ -102,6 +106,7 @@ mod tests {
     fn notes_are_hanas_or_are_named_after_a_promotable_resource() {
         let is_note = |name| are_all_that_differs(&with(""), &with(name));
         assert!(is_note("lpa_ha1_lpt") && is_note("db-data-status") && is_note("master-db"));
+        assert!(is_note("web-systole-last-run"));
         assert!(!is_note("standby") && !is_note("dbus") && !is_note("web-rack") && !is_note(""));
     }
 }

@@ -4,7 +4,8 @@
 //! An operation must never fail because of that work, so every failure is only logged. The module `rechecks` reports what remains.
 
 use crate::tasks::TaskRunner;
-use ocf_runner::{Action, KnownProgram, Outcome, Server};
+use cib::agents::{Agent, Capability};
+use ocf_runner::{Action, DRBD_DEVICES, KnownProgram, Outcome, Server};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::sync::Notify;
 
@@ -38,12 +39,11 @@ impl Safeguards {
 
     /// Prepares a start, and replaces those of its parameters that would be unsafe. They are in no digest, so nothing restarts for them.
     pub(crate) async fn before(&self, action: &mut Action) {
-        if action.operation == "start"
-            && matches!(
-                server(action),
-                Some(Server::NfsUnit | Server::VirtualMachine)
-            )
-        {
+        let is_meant = matches!(
+            server(action),
+            Some(Server::NfsUnit | Server::VirtualMachine)
+        ) || mounts_drbd(action);
+        if action.operation == "start" && is_meant {
             let replaced = self.run("before-start", action).await;
             action.parameters.extend(replaced);
         }
@@ -86,6 +86,12 @@ impl Safeguards {
             BTreeMap::new()
         })
     }
+}
+
+fn mounts_drbd(action: &Action) -> bool {
+    let device = action.parameters.get("device");
+    Agent::new(action.provider.as_deref(), &action.kind).has(Capability::Mounts)
+        && device.is_some_and(|it| it.starts_with(DRBD_DEVICES))
 }
 
 fn server(action: &Action) -> Option<Server> {

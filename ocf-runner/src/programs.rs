@@ -49,6 +49,9 @@ pub enum Server {
     VirtualMachine,
 }
 
+/// How the paths of DRBD's devices begin.
+pub const DRBD_DEVICES: &str = "/dev/drbd";
+
 /// The private node attribute in which a node lists the unsafe settings of such servers.
 pub const UNSAFE_SETTINGS: &str = "systole-unsafe-settings";
 

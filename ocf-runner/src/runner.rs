@@ -308,7 +308,7 @@ impl Runner {
     /// The complete environment of an action's agent, except for the mark.
     pub fn environment(&self, action: &Action) -> BTreeMap<String, String> {
         let own = match action.class.as_str() {
-            "ocf" => environment::of(&self.config, action),
+            "ocf" | "systemd" => environment::of(&self.config, action),
             _ => environment::common(&self.config),
         };
         let more = self.config.environment.iter().cloned();

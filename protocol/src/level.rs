@@ -25,6 +25,8 @@ impl Level {
     pub const GUARDS: Self = Self(8);
     /// From this level on, all nodes give an alert agent the value of a secret parameter.
     pub const SECRETS_OF_ALERTS: Self = Self(8);
+    /// From this level on, every node that has a job records its runs.
+    pub const JOB_RECORDS: Self = Self(8);
     /// The highest level that this program supports.
     pub const SUPPORTED: Self = Self(8);
 

@@ -3,6 +3,7 @@
 use super::{
     Operation, PAUSE,
     manager::{CLUSTER, Manager},
+    timer,
     unit::Unit,
 };
 use host::file::{self, Options};
@@ -37,6 +38,9 @@ pub(super) fn protect(operation: &Operation) -> bool {
     };
     if operation.name().ends_with(".service") {
         settings.push_str("[Service]\nRestart=no\n");
+    }
+    if timer::is_job(operation) {
+        settings.push_str(timer::SETTINGS);
     }
     let path = operation.manager.file(operation.name(), MANAGED);
     if fs::read_to_string(&path).is_ok_and(|old| old == settings) {

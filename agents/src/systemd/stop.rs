@@ -8,7 +8,7 @@ use super::{
     hang, health,
     machine::{self, Local},
     manager::{CLUSTER, Job},
-    stall,
+    stall, timer,
     unit::{Unit, list},
 };
 use crate::call::Failure;
@@ -38,6 +38,9 @@ pub(super) fn run(operation: &Operation) -> Result<(), Failure> {
     loop {
         close(operation, &triggers);
         let stopped = manager.run(job, name);
+        if timer::is_job(operation) {
+            timer::hand_over(operation, &unit);
+        }
         let unit = manager.look_or_guess(name);
         if unit.is_down() && drain_all(operation, &unit, &activated) {
             match expects_server {
@@ -106,10 +109,11 @@ fn triggers(operation: &Operation, unit: &Unit) -> Vec<String> {
     all
 }
 
-/// Returns the service that a socket has started, which would go on accepting connections.
+/// Returns the service that a socket or a job's timer has started. It would go on accepting connections, or run beside its repetition.
 fn activated(operation: &Operation, unit: &Unit) -> Vec<String> {
     let mut all = unit.triggers.clone();
-    all.retain(|it| unit.name.ends_with(".socket") && !operation.is_resource(it));
+    let is_meant = unit.name.ends_with(".socket") || timer::is_job(operation);
+    all.retain(|it| is_meant && !operation.is_resource(it));
     all
 }
 

@@ -23,10 +23,18 @@ impl Bench {
         let runner = Runner::new(Config {
             extra_dirs: vec![agents, dir.path().join("more")],
             scratch_dir: Some(dir.path().to_owned()),
+            sbin_dir: Some(dir.path().to_owned()),
             kill_grace_ms: 100,
             ..Config::default()
         });
         Self { dir, runner }
+    }
+
+    /// This crate cannot build the program that keeps a job's times. With this stand-in, a run is always due.
+    fn for_jobs() -> Self {
+        let bench = Self::new();
+        std::os::unix::fs::symlink("/bin/true", bench.dir.path().join("systole")).unwrap();
+        bench
     }
 
     fn state(&self) -> PathBuf {
@@ -125,7 +133,7 @@ async fn dummy_starts_is_watched_and_stops() {
 
 #[tokio::test]
 async fn a_job_is_stopped_although_its_pid_file_is_lost() {
-    let b = Bench::new();
+    let b = Bench::for_jobs();
     let rc = async |operation: &str| {
         let mut action = b.action("systole", "job", operation);
         let parameters = [("command", "sleep 60"), ("every_s", "1")];
@@ -147,7 +155,7 @@ async fn a_job_is_stopped_although_its_pid_file_is_lost() {
 /// Any user of the node can give a process the name, the arguments and the environment of a job's.
 #[tokio::test]
 async fn a_job_knows_its_processes_only_from_its_own_file() {
-    let b = Bench::new();
+    let b = Bench::for_jobs();
     let rc = async |operation: &str| {
         let mut action = b.action("systole", "job", operation);
         let parameters = [("command", "sleep 60"), ("every_s", "1")];

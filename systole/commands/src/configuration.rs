@@ -11,6 +11,7 @@ use client::{
     names,
     source::{Source, of_daemon},
 };
+pub(crate) use ocf_runner::DRBD_DEVICES;
 use ocf_runner::metadata::Metadata;
 use protocol::request::{RefusalKind, Request};
 use std::time::Duration;
@@ -20,8 +21,6 @@ pub(crate) const ADDRESS_AGENT: &str = "ocf:systole:vip";
 pub(crate) const ROUTE_AGENT: &str = "ocf:systole:hetzner-failover-ip";
 pub(crate) const FILE_SYSTEM_AGENT: &str = "ocf:heartbeat:Filesystem";
 pub(crate) const DRBD_AGENT: &str = "ocf:linbit:drbd";
-/// How the paths of DRBD's devices begin.
-pub(crate) const DRBD_DEVICES: &str = "/dev/drbd";
 /// The meta-attribute that names the service to which a resource belongs.
 pub(crate) const SERVICE: &str = scheduler::SERVICE;
 /// The meta-attribute that names the template from which it was made.

@@ -96,7 +96,10 @@ fn kept_by_agent(primitive: &Element) -> impl Iterator<Item = String> {
     let database = database::run_by(&config::agent(primitive)).zip(kind);
     let names = names.chain(database.into_iter().flat_map(|(it, kind)| it.kept_by(kind)));
     let names = names.map(move |end| format!("{id}{end}"));
-    names.chain([format!("master-{id}")])
+    names.chain([
+        format!("master-{id}"),
+        format!("{id}{}", cib::notes::OF_JOB),
+    ])
 }
 
 /// A removal ends with a clean-up. Whoever is denied that is also denied this request, and must not get to stop the resources first.

@@ -4,6 +4,7 @@
 //! They must never keep a resource from starting, and never edit a file of the administrator. What they cannot correct, they report.
 
 mod exports;
+pub(crate) mod mirrored_mount;
 mod nfs_state;
 mod redis_agent;
 mod virtual_machine;
@@ -62,6 +63,12 @@ pub(crate) fn safeguard(moment: Moment, resource: &str, agent: &str) -> Result<u
         (Some(Server::VirtualMachine), Moment::BeforeStart) => {
             virtual_machine::override_caches(&need, &mut replaced)
         }
+        (None, Moment::BeforeStart) => {
+            if mirrored_mount::lacks_choice(&need, &document?) {
+                mirrored_mount::complete(&need, &mut replaced);
+            }
+            Ok(())
+        }
         _ => Ok(()),
     };
     done.map_err(|text| Failure::new(exit::ERROR, text))?;
@@ -77,7 +84,7 @@ pub(crate) fn recheck() -> Result<u8, Failure> {
         Need::all(&document, &node),
         View::of(&document, time::now_s()),
     );
-    let mut found = redis_agent::convert(&mut source, &document, &view)?;
+    let mut found = redis_agent::convert(&mut source, &document, &view);
     for need in needs.iter().filter(|it| !it.accepts_loss) {
         let is_here = |at: &_| view.nodes.get(*at).is_some_and(|it| it.name == node);
         let mut own = view
@@ -137,6 +144,9 @@ fn in_running_server(need: &Need, is_managed: bool, document: &Element) -> Vec<R
             let name = need.parameter("drbd_resource").unwrap_or_default();
             let shown = crate::inspection::machine::running_drbd(name).unwrap_or_default();
             Vec::from_iter(durability::running_drbd(name, &shown))
+        }
+        None if mirrored_mount::lacks_choice(need, document) => {
+            Vec::from_iter(mirrored_mount::correct(need, is_managed))
         }
         Some(Server::Ganesha) | None => Vec::new(),
     }

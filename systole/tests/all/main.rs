@@ -10,7 +10,6 @@ mod explain;
 mod gfs2;
 mod habits;
 mod install;
-mod job;
 mod mariadb;
 mod mistakes;
 mod ocf_runner;

@@ -306,3 +306,47 @@ fn a_retried_promotable_service_is_warned_of_and_can_be_added_again() {
     place.expect_no_change(ADD_STORE, 0, "store is unchanged");
     place.expect_no_change(&as_before, 108, "already has");
 }
+
+#[test]
+fn an_application_has_several_units_and_the_address_of_its_database() {
+    let place = Place::new();
+    place.expect(
+        "service add cache --template redis --address 192.0.2.100",
+        0,
+        "",
+    );
+    let add = "service add site --unit php-fpm --unit nginx --address 192.0.2.100";
+    place.expect(add, 0, "site shares the address 192.0.2.100 with cache");
+    place.expect_no_change(add, 0, "site is unchanged");
+    let all = place.read("cib.xml");
+    let at = |text: &str| {
+        all.find(text)
+            .unwrap_or_else(|| panic!("no {text} in {all}"))
+    };
+    assert!(at(r#"type="php-fpm""#) < at(r#"type="nginx""#));
+    at(r#"rsc="site" with-rsc="cache-address" score="INFINITY""#);
+    at(r#"first="cache-address" first-action="start" then="site""#);
+    assert_eq!(all.matches("192.0.2.100").count(), 1);
+    place.expect_no_change("service remove cache", 107, "site depends on it");
+}
+
+#[test]
+fn a_mirror_is_mounted_with_sync_unless_its_server_flushes() {
+    let place = Place::new();
+    let add = "service add mail --drbd r0 --device /dev/drbd0 --directory /srv --unit dovecot --address 192.0.2.100";
+    place.expect_no_change(&format!("{add} --dry-run"), 0, "options = sync");
+    place.expect_no_change(&format!("{add} --flushes --dry-run"), 0, "options = async");
+}
+
+#[test]
+fn a_job_has_either_an_interval_or_a_calendar() {
+    let place = Place::new();
+    let add = "service add bills --command true";
+    place.expect_no_change(&format!("{add} --at 02:61"), 64, "a time such as 02:30");
+    place.expect_no_change(
+        &format!("{add} --at 02:30 --every 1h"),
+        64,
+        "cannot be used with",
+    );
+    place.expect(&format!("{add} --at 02:30"), 0, "at = 02:30");
+}

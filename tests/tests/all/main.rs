@@ -25,6 +25,7 @@ mod firewalls;
 mod first_steps;
 mod forming;
 mod ipmi;
+mod jobs;
 mod keepalived;
 mod lab;
 mod live_drills;

@@ -8,6 +8,7 @@ mod daemons;
 mod guards;
 mod nfs;
 mod stalls;
+mod timers;
 
 use std::{
     fs,

@@ -2,12 +2,13 @@
 
 use super::{
     agents, check, copies,
+    first_node::FirstNode,
     list::Service,
     locks, outline, outlook,
     password::Password,
     repetition, routes,
     settings::{self, PARAMETERS},
-    template,
+    sharing, template,
     wish::{Template, Wish},
 };
 use crate::{
@@ -56,6 +57,8 @@ impl Add {
         let mut source = Source::from_environment()?;
         let (name, template) = self.wish.complete(report)?;
         let document = source.document()?;
+        let shared =
+            sharing::use_addresses_of_databases(&mut self.wish, (&name, template), &document);
         let mut new = template::make(&name, template, &self.wish, &document)?;
         let mut stash = Stash::of(&mut source);
         let mut repeated = new.clone();
@@ -75,8 +78,17 @@ impl Add {
             routes::record_new(&mut source, &document, &mut new)?;
         }
         self.show(&name, &new, report);
-        let mut future = document.clone();
-        config::merge(future.child_or_insert("configuration"), &new);
+        shared.iter().for_each(|sentence| report.line(sentence));
+        let first_node = FirstNode::of(&source, (&name, template), &new);
+        let with = |new: &Element| {
+            let mut future = document.clone();
+            config::merge(
+                future.child_or_insert("configuration"),
+                &first_node.beside(new),
+            );
+            future
+        };
+        let mut future = with(&new);
         let (needs_locks, mut options) = (locks::are_needed(&new, &future), Vec::new());
         if needs_locks && let Some(step) = locks::freezing(&mut source, &document)? {
             report.line(locks::WHY_FREEZE);
@@ -130,9 +142,7 @@ impl Add {
         stash.tell_of_the_rest(&document, &new, report);
         if chooses_later || adoption.is_some() || new != checked {
             report.set("configuration", json!(new.to_xml()));
-            future = document.clone();
-            config::merge(future.child_or_insert("configuration"), &new);
-            order = Order::between(&source, &document, Some(future));
+            order = Order::between(&source, &document, Some(with(&new)));
         }
         if !order.is_agreed(&self.manner, Some(&format!("Add {name}?")), report)? {
             report.line(&format!("{name} was not added (--dry-run)."));
@@ -140,12 +150,21 @@ impl Add {
         }
         let add = |source: &mut Source, report: &mut Report| {
             options.iter().try_for_each(|step| step.apply(source))?;
-            write(source, &new, password.as_ref(), stash, report)?;
+            write(
+                source,
+                &first_node.beside(&new),
+                password.as_ref(),
+                stash,
+                report,
+            )?;
             report.set("added", json!(true));
             report.set("changed", json!(true));
             match source.is_file() {
                 true => Ok(()),
-                false => wait(source, &name, self.manner.limit()).map(drop),
+                false => {
+                    let started = wait(source, &name, self.manner.limit());
+                    started.and(first_node.end(source))
+                }
             }
         };
         let Some((document, view)) =

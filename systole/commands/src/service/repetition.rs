@@ -10,7 +10,10 @@ use super::{
     template::{self, NODE_LIST, ON_MEMBERS, WAIT_FOR_LAST_PRIMARY, is_own_failure_timeout},
     wish::{Template, Wish},
 };
-use crate::configuration::{self as config, TEMPLATE};
+use crate::{
+    configuration::{self as config, TEMPLATE},
+    safeguards::mirrored_mount,
+};
 use cib::{
     Element,
     options::resource::{
@@ -33,7 +36,7 @@ const EARLIER_TIMES: [[&str; 4]; 3] = [
 ];
 
 /// Earlier releases did not set these, or a default of the cluster took their place. They may be missing.
-const ADDED: [(Kind, &str); 13] = [
+const ADDED: [(Kind, &str); 14] = [
     (Kind::Meta, FAILURE_TIMEOUT.name),
     (Kind::Meta, MIGRATION_THRESHOLD.name),
     (Kind::Meta, MOVE_AFTER_FAILURES.name),
@@ -43,6 +46,7 @@ const ADDED: [(Kind, &str); 13] = [
     (Kind::Parameter, LIFETIME),
     (Kind::Parameter, ATTEMPT_INTERVAL_WHILE_HEALTHY),
     (Kind::Parameter, KILL_HUNG_SERVER_AFTER),
+    (Kind::Parameter, mirrored_mount::OPTIONS),
     (Kind::Parameter, REFUSES),
     (Kind::Parameter, RESETS),
     (Kind::Parameter, RETRY_AFTER),

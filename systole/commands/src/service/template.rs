@@ -24,7 +24,10 @@ use super::{
     routes,
     wish::{Template, Wish},
 };
-use crate::configuration::{self as config, SERVICE, TEMPLATE};
+use crate::{
+    configuration::{self as config, SERVICE, TEMPLATE},
+    safeguards::mirrored_mount,
+};
 use cib::{
     Element,
     options::resource::{
@@ -204,13 +207,31 @@ impl Maker<'_> {
         })
     }
 
+    /// The parts for `--unit`, such as `server`, `server-2` and so on. Without that option, it is the given part.
+    fn units_or(&self, role: &str, other: impl FnOnce() -> Part) -> Vec<Part> {
+        match self.wish.unit.is_empty() {
+            true => vec![other()],
+            false => self.units(role).collect(),
+        }
+    }
+
+    fn units(&self, role: &str) -> impl Iterator<Item = Part> {
+        let all = self.wish.unit.iter().zip(1..);
+        all.map(move |(unit, number)| Part::unit(&numbered(role, number), unit))
+    }
+
     fn file_system(&self) -> Option<Part> {
         let device = self.wish.device.as_deref()?;
+        let options = match self.template {
+            Template::Drbd if self.wish.flushes => Some(mirrored_mount::ASYNC),
+            Template::Drbd => Some(mirrored_mount::SYNC),
+            _ => Path::new(device).is_file().then_some("loop"),
+        };
         let part = Part::new("disk", config::FILE_SYSTEM_AGENT)
             .with("device", device)
             .with_any("directory", self.wish.directory.as_deref())
             .with("fstype", self.wish.fstype.as_deref().unwrap_or("ext4"))
-            .with_any("options", Path::new(device).is_file().then_some("loop"));
+            .with_any(mirrored_mount::OPTIONS, options);
         Some(part)
     }
 
@@ -360,7 +381,7 @@ mod tests {
             r#"<cib><configuration><nodes>{nodes}</nodes><resources/><rsc_defaults><meta_attributes id="d">{defaults}</meta_attributes></rsc_defaults></configuration><status/></cib>"#
         );
         let mut wish = Wish::default();
-        wish.unit = Some("backup".to_owned());
+        wish.unit = vec!["backup".to_owned()];
         let made = make("job", Template::Job, &wish, &Element::parse(&xml).unwrap()).unwrap();
         let mut all = made.descendants();
         let pair = all.find(|e| e.attr("name") == Some(FAILURE_TIMEOUT.name))?;

@@ -1,7 +1,7 @@
 //! What the user wants: the options of `systole service add`, completed by asking.
 
 use super::{check::Check, relations::Relations, settings::Settings};
-use crate::{configuration::DRBD_DEVICES, report::Report};
+use crate::{configuration::DRBD_DEVICES, report::Report, safeguards::mirrored_mount};
 use clap::{Args, ValueEnum};
 use client::{Failure, values};
 use std::{fmt, net::IpAddr};
@@ -45,15 +45,15 @@ pub(super) struct Wish {
     /// The kind of service [default: what the other options or the name suggest].
     #[arg(short, long)]
     template: Option<Template>,
-    /// The address at which clients reach it: a free one in the network of the nodes. Can be repeated.
+    /// The address at which clients reach it: a free one in the network of the nodes, or that of its database. Can be repeated.
     #[arg(long, value_name = "IP[/BITS]", value_parser = address)]
     pub(super) address: Vec<String>,
     /// The address is a failover or floating address, which Hetzner routes. This uses the login of a fence device, which you name only if there are several accounts.
     #[arg(long, value_name = "DEVICE", num_args = 0..=1, require_equals = true, default_missing_value = "", conflicts_with = "read_address")]
     pub(super) hetzner: Option<String>,
-    /// web, nfs, drbd, job: the systemd unit to run.
-    #[arg(long, conflicts_with_all = ["server", "config", "command", "every", "user", "parameter"])]
-    pub(super) unit: Option<String>,
+    /// web, nfs, drbd, job: the systemd unit to run. Can be repeated, and the units then start in the order given.
+    #[arg(long, conflicts_with_all = ["server", "config", "command", "every", "at", "user", "parameter"])]
+    pub(super) unit: Vec<String>,
     /// web: run this server through its resource agent, without systemd.
     #[arg(long)]
     pub(super) server: Option<Server>,
@@ -78,6 +78,9 @@ pub(super) struct Wish {
     /// drbd: the name of the resource in DRBD's configuration.
     #[arg(long, value_name = "RESOURCE", value_parser = text)]
     pub(super) drbd: Option<String>,
+    /// drbd: the server flushes whatever it must not lose, as a database does. Other writes then do not wait for the other node.
+    #[arg(long)]
+    pub(super) flushes: bool,
     /// nfs, web, gfs2: a disk that all nodes share; drbd: DRBD's device. It is mounted where the service runs.
     #[arg(long, value_name = "PATH", value_parser = absolute)]
     pub(super) device: Option<String>,
@@ -99,6 +102,9 @@ pub(super) struct Wish {
     /// job: how often (30s, 5min, 24h).
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     pub(super) every: Option<String>,
+    /// job: when, instead of --every: a time of day (02:30), or the five fields of a crontab ('30 2 * * mon').
+    #[arg(long, value_name = "TIMES", value_parser = calendar, conflicts_with = "every")]
+    pub(super) at: Option<String>,
     /// job: the user who runs it [default: root].
     #[arg(long)]
     pub(super) user: Option<String>,
@@ -154,10 +160,18 @@ impl Template {
             Self::Redis => &["address", "config", "cache"],
             Self::Mariadb => &["address", "config", "data", "from", "read-address"],
             Self::Nfs => &["address", "unit", "config", "device", "directory", "fstype"],
-            Self::Drbd => &["address", "unit", "drbd", "device", "directory", "fstype"],
+            Self::Drbd => &[
+                "address",
+                "unit",
+                "drbd",
+                "flushes",
+                "device",
+                "directory",
+                "fstype",
+            ],
             Self::Gfs2 => &["device", "directory"],
             Self::Vm => &["config", "live", "guest"],
-            Self::Job => &["unit", "command", "every", "user"],
+            Self::Job => &["unit", "command", "every", "at", "user"],
             Self::Agents => &["agent", "address", "clone", "promotable"],
         }
     }
@@ -204,7 +218,9 @@ impl Wish {
     /// Whether it gives a value for this parameter of some agent.
     pub(super) fn names_parameter(&self, name: &str) -> bool {
         let mut of_agents = self.agent.iter().filter_map(|word| word.split_once('='));
-        self.parameter.iter().any(|it| it.0 == name) || of_agents.any(|it| it.0 == name)
+        self.flushes && name == mirrored_mount::OPTIONS
+            || self.parameter.iter().any(|it| it.0 == name)
+            || of_agents.any(|it| it.0 == name)
     }
 
     fn contradiction(&self) -> Option<&'static str> {
@@ -223,7 +239,7 @@ impl Wish {
     fn given(&self) -> impl Iterator<Item = &'static str> + use<> {
         let options = [
             ("address", !self.address.is_empty()),
-            ("unit", self.unit.is_some()),
+            ("unit", !self.unit.is_empty()),
             ("server", self.server.is_some()),
             ("config", self.config.is_some()),
             ("data", self.data.is_some()),
@@ -232,6 +248,7 @@ impl Wish {
             ("read-address", self.read_address.is_some()),
             ("cache", self.cache),
             ("drbd", self.drbd.is_some()),
+            ("flushes", self.flushes),
             ("device", self.device.is_some()),
             ("directory", self.directory.is_some()),
             ("fstype", self.fstype.is_some()),
@@ -239,6 +256,7 @@ impl Wish {
             ("guest", self.guest.is_some()),
             ("command", self.command.is_some()),
             ("every", self.every.is_some()),
+            ("at", self.at.is_some()),
             ("user", self.user.is_some()),
             ("agent", !self.agent.is_empty()),
             ("clone", self.clone),
@@ -260,7 +278,7 @@ impl Wish {
             {
                 Some(template)
             }
-            _ if has(&["command", "every"]) => Some(Template::Job),
+            _ if has(&["command", "every", "at"]) => Some(Template::Job),
             _ if !self.relations.with.is_empty() && !has(&["address"]) => Some(Template::Job),
             _ if has(&["cache"]) => Some(Template::Redis),
             _ if has(&["drbd"]) => Some(Template::Drbd),
@@ -281,9 +299,7 @@ impl Wish {
         if template.options().contains(&"address") && template != Template::Agents {
             let question =
                 "Address at which clients reach it (a free one in the network of the nodes)";
-            let mut last = self.address.pop();
-            need(report, &mut last, "--address", question, address)?;
-            self.address.extend(last);
+            need_one(report, &mut self.address, "--address", question, address)?;
         }
         let needs_disk = matches!(template, Template::Nfs | Template::Drbd | Template::Gfs2);
         if needs_disk || self.device.is_some() || self.directory.is_some() {
@@ -306,13 +322,13 @@ impl Wish {
             )),
             Template::Web if self.server.is_none() => {
                 let question = "Systemd unit of the server (nginx, apache2)";
-                need(report, &mut self.unit, "--unit or --server", question, text)
+                need_one(report, &mut self.unit, "--unit or --server", question, text)
             }
             Template::Drbd => {
                 let question = "Name of the resource in DRBD's configuration";
                 need(report, &mut self.drbd, "--drbd", question, text)?;
                 let question = "Systemd unit of the server (dovecot, mariadb)";
-                need(report, &mut self.unit, "--unit", question, text)?;
+                need_one(report, &mut self.unit, "--unit", question, text)?;
                 through_drbd(self.device.as_deref().unwrap_or_default())
             }
             Template::Agents if self.agent.is_empty() => {
@@ -332,7 +348,7 @@ impl Wish {
                 let question = "File with the machine's definition (from 'virsh dumpxml')";
                 need(report, &mut self.config, "--config", question, absolute)
             }
-            Template::Job if self.unit.is_none() => {
+            Template::Job if self.unit.is_empty() => {
                 need(
                     report,
                     &mut self.command,
@@ -340,13 +356,17 @@ impl Wish {
                     "Command to run",
                     text,
                 )?;
-                need(
-                    report,
-                    &mut self.every,
-                    "--every",
-                    "How often (30s, 5min, 24h)",
-                    seconds,
-                )
+                let question = "How often (30s, 5min, 24h)";
+                match self.at {
+                    Some(_) => Ok(()),
+                    None => need(
+                        report,
+                        &mut self.every,
+                        "--every or --at",
+                        question,
+                        seconds,
+                    ),
+                }
             }
             _ => Ok(()),
         }
@@ -379,6 +399,20 @@ fn need(
             Err(expected) => eprintln!("{expected}"),
         }
     }
+    Ok(())
+}
+
+/// The same for an option that can be repeated.
+fn need_one(
+    report: &Report,
+    values: &mut Vec<String>,
+    option: &str,
+    question: &str,
+    parse: Parse,
+) -> Result<(), Failure> {
+    let mut last = values.pop();
+    need(report, &mut last, option, question, parse)?;
+    values.extend(last);
     Ok(())
 }
 
@@ -432,6 +466,10 @@ fn absolute(text: &str) -> Result<String, String> {
 
 fn seconds(text: &str) -> Result<String, String> {
     values::time_ms(text).map(|ms| ms.div_ceil(1000).to_string())
+}
+
+fn calendar(text: &str) -> Result<String, String> {
+    ocf_agents::job::Schedule::at(text, jiff::tz::TimeZone::UTC).map(|_| text.to_owned())
 }
 
 fn text(text: &str) -> Result<String, String> {

@@ -6,18 +6,13 @@ use crate::{
     service::relations::{colocation, order},
 };
 use cib::{Element, options::clone::CLONE_MAX};
-use std::iter::once;
 
 pub(super) fn make(maker: &Maker<'_>) -> Made {
-    let group = maker.group(once(maker.unit()).chain(maker.addresses()));
+    let group = maker.group(maker.units("server").chain(maker.addresses()));
     (vec![group, maker.mirror()], maker.on_mirror())
 }
 
 impl Maker<'_> {
-    fn unit(&self) -> Part {
-        Part::unit("server", self.wish.unit.as_deref().unwrap_or_default())
-    }
-
     /// The intervals are those that the agent recommends: the kernel replicates, and needs no monitor to notice a loss.
     fn drbd(&self) -> Part {
         Part {

@@ -70,7 +70,7 @@ impl Part {
             .any(|known| known.name == action)
     }
 
-    pub(super) fn unit(role: &'static str, unit: &str) -> Self {
+    pub(super) fn unit(role: &str, unit: &str) -> Self {
         Self::new(
             role,
             &format!("systemd:{}", unit.trim_end_matches(".service")),

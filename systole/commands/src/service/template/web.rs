@@ -12,7 +12,9 @@ const APACHES: [&str; 3] = [
 ];
 
 pub(super) fn make(maker: &Maker<'_>) -> Made {
-    let parts = maker.addresses().chain([maker.web_server()]);
+    let parts = maker
+        .addresses()
+        .chain(maker.units_or("server", || maker.web_server()));
     if maker.wish.clone {
         return maker.on_every_node(&Vec::from_iter(parts));
     }
@@ -21,10 +23,9 @@ pub(super) fn make(maker: &Maker<'_>) -> Made {
 
 impl Maker<'_> {
     fn web_server(&self) -> Part {
-        let server = match (&self.wish.unit, self.wish.server) {
-            (Some(unit), _) => return Part::unit("server", unit),
+        let server = match self.wish.server {
             // The agent rejects the URL that it would derive from Debian's configuration.
-            (_, Some(Server::Nginx)) => Part::new("server", "ocf:heartbeat:nginx")
+            Some(Server::Nginx) => Part::new("server", "ocf:heartbeat:nginx")
                 .with("configfile", self.config_or("/etc/nginx/nginx.conf"))
                 .with("status10url", "http://localhost/"),
             _ => Part::new("server", "ocf:heartbeat:apache")
