@@ -23,6 +23,7 @@ mod outlook;
 pub mod postgresql;
 pub mod probe;
 mod programs;
+pub mod reads;
 pub mod redis;
 pub mod replicated;
 mod route;

@@ -14,6 +14,7 @@ mod hang;
 mod health;
 mod init_script;
 mod journal;
+mod learning;
 mod machine;
 mod manager;
 mod record;
@@ -82,6 +83,7 @@ impl Operation {
             Verb::Reload => self.manager.run(Job::Reload, self.name()),
             Verb::Keep => Ok(drop_ins::keep(self)?),
             Verb::LoadDropIns => Ok(drop_ins::load_in_turn(self)?),
+            Verb::Learn => Ok(learning::watch(self)?),
         }
     }
 
@@ -103,6 +105,7 @@ impl Operation {
         let Some((code, text)) = unit.failure(&left) else {
             if self.request.verb == Verb::Adopt {
                 drop_ins::adopt(self, &unit);
+                learning::go_on(self, &unit);
                 if let Some(text) = timer::is_job(self)
                     .then(|| timer::follow(self, &unit))
                     .flatten()
@@ -133,6 +136,7 @@ impl Operation {
             |failure, unit: &str| journal::quoted_in(failure, unit, self.began.elapsed());
         drop_ins::protect(self);
         let unit = drop_ins::load(self);
+        learning::begin(self, &unit);
         self.open_sockets(&unit);
         if timer::is_job(self) && unit.is_down() {
             timer::take_over(self, &unit)?;

@@ -45,9 +45,11 @@ pub enum Verb {
     Keep,
     /// Have systemd read its drop-ins.
     LoadDropIns,
+    /// Watch which files it opens, until the timeout.
+    Learn,
 }
 
-const VERBS: [(Verb, &str); 7] = [
+const VERBS: [(Verb, &str); 8] = [
     (Verb::Start, "start"),
     (Verb::Stop, "stop"),
     (Verb::Reload, "reload"),
@@ -55,6 +57,7 @@ const VERBS: [(Verb, &str); 7] = [
     (Verb::Adopt, "adopt"),
     (Verb::Keep, "keep"),
     (Verb::LoadDropIns, "load-drop-ins"),
+    (Verb::Learn, "learn"),
 ];
 
 /// The command line of one operation. Only the same executable reads it.

@@ -5,6 +5,7 @@ pub(crate) mod durability;
 pub(crate) mod findings;
 mod gfs2;
 pub(crate) mod inventory;
+pub(crate) mod learned;
 pub(crate) mod listening;
 mod locks;
 pub(crate) mod machine;

@@ -114,7 +114,7 @@ impl Verb {
         let node = source.meant_node(&document, which.node.as_deref())?;
         let find = |view: &View| view.nodes.iter().find(|n| n.name == node.name).cloned();
         let goal = |view: &View| Goal::from(find(view).is_some_and(|n| self.is_reached(&n)));
-        let order = Order::of_steps(
+        let mut order = Order::of_steps(
             &source,
             &document,
             self.steps(&document, &node),
@@ -130,6 +130,10 @@ impl Verb {
                 "{} stays offline until you run there: systole cluster start",
                 node.name
             ));
+        }
+        if let Some(end) = end {
+            let present = View::of(&document, client::time::now_s());
+            order.warnings = crate::inspection::learned::left_behind(&mut source, &present, end);
         }
         let Some((_, view)) = order.carry_out(&mut source, &which.manner, report, &[], goal)?
         else {

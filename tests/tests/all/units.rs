@@ -7,6 +7,7 @@
 mod daemons;
 mod guards;
 mod nfs;
+mod reads;
 mod stalls;
 mod timers;
 

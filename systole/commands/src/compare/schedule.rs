@@ -2,7 +2,7 @@
 
 use crate::{
     configuration as config,
-    inspection::{findings, inventory::Inventory, survey},
+    inspection::{findings, survey},
     removal,
     report::Report,
 };
@@ -50,7 +50,7 @@ pub(super) fn end(source: &mut Source) -> Result<(), Failure> {
 /// Publishes this node's inventory, and prints one line if anything is found that concerns this node.
 pub(super) fn look(source: &mut Source, name: &str, report: &mut Report) -> Result<(), Failure> {
     let (document, node) = (source.document()?, source.own_node());
-    let own = Inventory::of_configured(&document, &node);
+    let own = survey::of_configured(source, &document, &node);
     survey::publish(source, name, &own)?;
     let view = View::of_status(&document, time::now_s());
     let mut all = survey::published(source, name)?;

@@ -2,6 +2,7 @@
 
 use super::{
     durability,
+    learned::{self, Pristine},
     machine::{self, Unit},
     need::{FILES, Need, PROGRAMS},
     risks::{self, definition, disks},
@@ -19,6 +20,7 @@ use ocf_agents::guards::{Forecast, Guards};
 use ocf_runner::{Agent, Runner};
 use serde::{Deserialize, Serialize};
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
     path::{Path, PathBuf},
@@ -93,7 +95,7 @@ impl Item {
 
 impl Inventory {
     /// The inventory for all resources that may run on this node.
-    pub(crate) fn of_configured(document: &Element, node: &str) -> Self {
+    pub(crate) fn of_configured(document: &Element, node: &str, read: &learned::Files) -> Self {
         let needs = Need::all(document, node);
         let mut taker = Taker::new(&needs);
         for need in &needs {
@@ -110,6 +112,15 @@ impl Inventory {
             next,
         }));
         taker.guards(document, node, &|_| true);
+        taker.files_read(&needs, read);
+        taker.finish()
+    }
+
+    /// The inventory of only the files that running servers read.
+    pub(super) fn of_files(document: &Element, node: &str, read: &learned::Files) -> Self {
+        let needs = Need::all(document, node);
+        let mut taker = Taker::new(&needs);
+        taker.files_read(&needs, read);
         taker.finish()
     }
 
@@ -312,6 +323,22 @@ impl Taker {
         let of_rpm = Path::new("/etc/sysconfig");
         if of_rpm.is_dir() {
             self.path(need, Kind::File, &of_rpm.join(stem), false);
+        }
+    }
+
+    /// Adds the files that the resources have been seen to read, except those in a folder that is compared as a whole.
+    fn files_read(&mut self, needs: &[Need], read: &learned::Files) {
+        let pristine = LazyCell::new(Pristine::read);
+        let folders = self.items.values().filter(|it| it.kind == Kind::Folder);
+        let known =
+            folders.flat_map(|it| it.parts.keys().map(|part| format!("{}/{part}", it.name)));
+        let known = BTreeSet::from_iter(known);
+        for need in needs {
+            for file in read.get(&need.id).into_iter().flatten() {
+                if !self.is_mounted(Path::new(file)) && !known.contains(file) {
+                    self.note(&need.id, Kind::File, file, || pristine.state(file));
+                }
+            }
         }
     }
 
@@ -581,7 +608,8 @@ mod tests {
         let nodes = r#"<configuration><nodes><node id="1" uname="alpha"/></nodes>"#;
         let configuration = example.replace("<configuration>", nodes);
         let text = format!("<cib>{configuration}<status/></cib>").replace("/dev/drbd0", device);
-        let inventory = Inventory::of_configured(&Element::parse(&text).unwrap(), "alpha");
+        let inventory =
+            Inventory::of_configured(&Element::parse(&text).unwrap(), "alpha", &BTreeMap::new());
         inventory.items.iter().map(Item::title).collect()
     }
 

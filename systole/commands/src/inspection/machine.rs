@@ -50,7 +50,7 @@ pub(crate) fn text(path: &Path) -> Result<String, String> {
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
-fn beginning(path: &Path) -> io::Result<Vec<u8>> {
+pub(super) fn beginning(path: &Path) -> io::Result<Vec<u8>> {
     let mut options = fs::OpenOptions::new();
     let file = options
         .read(true)

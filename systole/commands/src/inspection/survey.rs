@@ -3,7 +3,7 @@
 use super::{
     findings::{self, Finding},
     inventory::{self, Inventory},
-    listening, locks,
+    learned, listening, locks,
 };
 use crate::{
     configuration as config,
@@ -167,7 +167,7 @@ pub(crate) fn answer(source: &mut Source, additions: &str) -> Result<String, Fai
 fn inventory(source: &mut Source, additions: &str) -> Result<Inventory, Failure> {
     let (mut document, node) = (source.document()?, source.own_node());
     if additions.is_empty() {
-        let mut inventory = Inventory::of_configured(&document, &node);
+        let mut inventory = of_configured(source, &document, &node);
         locks::inspect(source, &document, None, &mut inventory)?;
         return Ok(inventory);
     }
@@ -178,10 +178,21 @@ fn inventory(source: &mut Source, additions: &str) -> Result<Inventory, Failure>
             ..Inventory::default()
         });
     }
+    if let Some(ids) = learned::asked_for(&new) {
+        let mut read = learned::files(source, &View::of(&document, time::now_s()));
+        read.retain(|id, _| ids.contains(&**id));
+        return Ok(Inventory::of_files(&document, &node, &read));
+    }
     config::merge(document.child_or_insert("configuration"), &new);
     let mut inventory = Inventory::of_new(&document, &node, &new);
     locks::inspect(source, &document, Some(&new), &mut inventory)?;
     Ok(inventory)
+}
+
+/// Returns this node's inventory for the configured resources.
+pub(crate) fn of_configured(source: &mut Source, document: &Element, node: &str) -> Inventory {
+    let read = learned::files(source, &View::of(document, time::now_s()));
+    Inventory::of_configured(document, node, &read)
 }
 
 fn to_json(inventory: &Inventory) -> Result<String, Failure> {

@@ -5,6 +5,7 @@ use super::{in_place, routes, subject::Subject};
 use crate::{
     configuration as config,
     forecast::{Forecast, Goal},
+    inspection::learned,
     instances,
     order::{self, Manner, Order, Step},
     parts,
@@ -57,6 +58,9 @@ pub(super) struct Move {
     /// End earlier moves: the cluster chooses the node again.
     #[arg(long, conflicts_with_all = ["node", "for_ms"])]
     clear: bool,
+    /// Move it even if the other node lacks files that it reads.
+    #[arg(long, conflicts_with = "clear")]
+    force: bool,
     #[command(flatten)]
     manner: Manner,
 }
@@ -223,9 +227,18 @@ impl Move {
             );
             return Err(Failure::new(exit::UNSAFE, text));
         }
+        let left = learned::left_behind(&mut source, &present, end.unwrap_or(&present));
+        if !left.is_empty() && !self.force {
+            let text = format!(
+                "nothing was changed. {}\nCopy these files, or move it anyway with --force. To see all differences: systole compare",
+                left.join(" ")
+            );
+            return Err(Failure::new(exit::UNSAFE, text));
+        }
         let [before, after] = [&present, end.unwrap_or(&present)].map(Placement::of);
         let switches = crate::routes::switches(&document, &before, &after);
         order.warnings = crate::routes::obstacles(&source, &present, &switches);
+        order.warnings.extend(left);
         if let Some((document, view)) =
             order.carry_out(&mut source, &self.manner, report, &[], goal)?
         {
