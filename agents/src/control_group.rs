@@ -14,6 +14,7 @@ const ATTEMPTS: usize = 3;
 
 /// With this variable, `su` and `runuser` get no login session from `pam_systemd`, which would move their command out of the group.
 /// systemd has this class from version 258 on, and earlier versions refuse a session of a class that they do not know.
+/// `packaging/tmpfiles.d` has login shells set it again.
 const NO_SESSION: (&str, &str) = ("XDG_SESSION_CLASS", "none");
 
 /// Returns only if the program cannot be run. Without its group, the program runs all the same, and the daemon searches for its processes.
@@ -46,4 +47,33 @@ fn needs_session(agent: &Path) -> bool {
 fn join(group: &Path) -> io::Result<()> {
     fs::create_dir_all(group)?;
     fs::write(group.join("cgroup.procs"), "0")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_login_shell_sets_the_variable_again_only_in_the_group_of_a_resource() {
+        let rules = include_str!("../../packaging/tmpfiles.d/systole.conf");
+        let rule = rules.lines().find(|it| it.starts_with("f+ ")).unwrap();
+        let (_, script) = rule.split_once(" - ").unwrap();
+        let value_in = |group: &str| {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            fs::write(&file, format!("0::/system.slice/{group}\n")).unwrap();
+            let script = script.replace("/proc/self/cgroup", file.path().to_str().unwrap());
+            let script = format!("{script}\nprintenv {}", NO_SESSION.0);
+            let mut shell = Command::new("sh");
+            let ended = shell
+                .env_remove(NO_SESSION.0)
+                .args(["-c", &script])
+                .output();
+            String::from_utf8(ended.unwrap().stdout).unwrap()
+        };
+        assert_eq!(
+            value_in("systole.service/web@anything@1.resource").trim(),
+            NO_SESSION.1
+        );
+        assert_eq!(value_in("cron.service"), "");
+    }
 }

@@ -121,9 +121,7 @@ impl Tracked<'_> {
     pub(super) async fn before(&self, action: &mut Action) {
         if STARTING.contains(&&*action.operation) {
             action.control_group = self.members.group_folder();
-        } else if action.operation == "stop"
-            && (self.members.may_be_outside() || search::has_sessions())
-        {
+        } else if action.operation == "stop" && self.members.may_be_outside() {
             self.search(action).await;
         }
     }

@@ -105,9 +105,8 @@ impl Members {
         if !was_complete || self.is_empty() {
             new.extend(query.by_pid_file());
         }
-        let in_group = self.in_group();
-        new.extend(search::switched_users(&in_group));
         new.extend(search::descendants(&new));
+        let in_group = self.in_group();
         new.retain(|it| !in_group.contains(&it.id()));
         self.change(|found| found.extend(new));
         self.state().is_complete = true;

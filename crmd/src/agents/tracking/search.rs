@@ -15,9 +15,6 @@ use std::{
 /// The agents' own default for `HA_RSCTMP`. Pacemaker does not set that variable.
 const USUAL_SCRATCH_DIR: &str = "/run/resource-agents";
 
-/// logind has a file here for each session.
-const SESSIONS: &str = "/run/systemd/sessions";
-
 /// The units in which Pacemaker runs agents.
 const PACEMAKER_UNITS: [&str; 2] = ["pacemaker.service", "pacemaker_remote.service"];
 
@@ -128,22 +125,6 @@ pub(super) fn descendants(ancestors: &BTreeSet<Process>) -> Vec<Process> {
     let all = proc::descendants(&pids).into_iter();
     let stayed = all.filter(|it| theirs.contains(&groups(it.pid)));
     stayed.filter_map(|it| Process::with_id(it.pid)).collect()
-}
-
-/// Returns whether anybody has a login session. Without one, no process can have left its group that way.
-pub(super) fn has_sessions() -> bool {
-    std::fs::read_dir(SESSIONS).is_ok_and(|mut all| all.next().is_some())
-}
-
-/// Returns the children of these processes that have taken a command into a login session. A first `su -` clears the variable that
-/// prevents this. The sessions that a server opens for its users, as sshd does, are left out.
-pub(super) fn switched_users(parents: &[i32]) -> Vec<Process> {
-    let all = proc::named(&["su", "runuser"])
-        .into_iter()
-        .map(|(pid, _)| Entry::of(pid));
-    let is_child = |it: &Entry| it.stat().is_some_and(|it| parents.contains(&it.parent));
-    let moved = all.filter(|it| is_child(it) && place(it) == Place::LoginSession);
-    moved.filter_map(|it| Process::with_id(it.pid())).collect()
 }
 
 /// Returns the process, unless it cannot be a server of this node: it is in another namespace, or this daemon descends from it.
