@@ -79,7 +79,7 @@ impl Add {
         }
         self.show(&name, &new, report);
         shared.iter().for_each(|sentence| report.line(sentence));
-        let first_node = FirstNode::of(&source, (&name, template), &new);
+        let first_node = FirstNode::of((&source, &document), (&name, template), &new);
         let with = |new: &Element| {
             let mut future = document.clone();
             config::merge(

@@ -2,8 +2,9 @@
 
 use super::wish::Template;
 use crate::configuration as config;
-use cib::Element;
-use client::{Failure, source::Source};
+use cib::{Element, acl, options::resource::RESOURCE_STICKINESS};
+use client::{Failure, nodes, source::Source};
+use nix::unistd::geteuid;
 
 /// A preference that lasts until the service has started. It is weaker than everything else, such as the stickiness of a server that
 /// runs already.
@@ -11,15 +12,24 @@ pub(super) struct FirstNode(Option<Element>);
 
 impl FirstNode {
     /// An address has no files, and the copies of a clone or a mirror decide for themselves.
-    pub(super) fn of(source: &Source, (name, template): (&str, Template), new: &Element) -> Self {
+    pub(super) fn of(
+        (source, document): (&Source, &Element),
+        (name, template): (&str, Template),
+        new: &Element,
+    ) -> Self {
         let has_clone = new.descendants().any(|it| it.name() == "clone");
         let has_files = !matches!(template, Template::Address | Template::Nfs | Template::Vm);
-        Self((has_files && !has_clone && !source.is_file()).then(|| {
-            config::element("rsc_location", &format!("{name}-first-node"))
-                .with_attr("rsc", name)
-                .with_attr("node", source.own_node())
-                .with_attr("score", "1")
-        }))
+        let is_wanted = has_files && !has_clone && !source.is_file();
+        let node = nodes::find(document, &source.own_node());
+        Self(
+            node.filter(|_| is_wanted && can_prefer(document))
+                .map(|node| {
+                    config::element("rsc_location", &format!("{name}-first-node"))
+                        .with_attr("rsc", name)
+                        .with_attr("node", node.name)
+                        .with_attr("score", "1")
+                }),
+        )
     }
 
     /// Returns the additions to a configuration, together with the preference.
@@ -41,4 +51,13 @@ impl FirstNode {
             constraints.retain_children(|it| it.id() != preference.id());
         })
     }
+}
+
+/// A user who may add resources need not be allowed to add constraints. Without stickiness, the end of the preference could move the service.
+fn can_prefer(document: &Element) -> bool {
+    let mut defaults = config::section(document, "rsc_defaults").flat_map(Element::children);
+    let is_loose = defaults.any(|it| {
+        it.attr("name") == Some(RESOURCE_STICKINESS.name) && it.attr("value") == Some("0")
+    });
+    !is_loose && (geteuid().is_root() || acl::is_enforced(document) == Some(false))
 }
