@@ -15,8 +15,10 @@ use cib::{
 use client::{
     Failure, exit, nodes,
     source::{Source, of_daemon},
+    time,
 };
 use protocol::request::Request;
+use scheduler::view::View;
 use std::{
     collections::BTreeSet,
     time::{Duration, Instant},
@@ -50,6 +52,7 @@ pub(crate) fn resources(
     let progress = Progress::begin(format!("Stopping {}", tops.join(", ")));
     if !source.is_file() {
         check_rights(source)?;
+        refuse_unmanaged(&document, tops)?;
         stop(source, tops, limit)?;
         release(source, &traces.to_release, tops, limit)?;
     }
@@ -106,6 +109,22 @@ fn kept_by_agent(primitive: &Element) -> impl Iterator<Item = String> {
 fn check_rights(source: &mut Source) -> Result<(), Failure> {
     let answer = source.live()?.request(&Request::PrivateAttributes, None);
     answer.map(drop).map_err(of_daemon)
+}
+
+/// The order to stop would stay, and take effect when nobody expects it any more.
+fn refuse_unmanaged(document: &Element, tops: &[String]) -> Result<(), Failure> {
+    let view = View::of(document, time::now_s());
+    let mut parts = parts::of(&view, tops).into_iter();
+    match parts.find(|it| !it.running_on.is_empty() && !it.managed && !it.failed) {
+        Some(part) => Err(Failure::new(
+            exit::UNSATISFIED,
+            format!(
+                "{} is unmanaged or in maintenance, so it would not stop, and nothing was changed. End that first",
+                part.name
+            ),
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Stops them while their constraints still say in which order.

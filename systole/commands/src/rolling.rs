@@ -217,6 +217,11 @@ fn check(
         report.line(&warning);
     }
     for node in &plan.nodes {
+        if let Some(end) = worker::emptying(document, node)?.end {
+            for warning in crate::inspection::learned::left_behind(source, view, &end) {
+                report.line(&format!("Warning: {warning}"));
+            }
+        }
         match worker::cost_of_emptying(document, node)? {
             Some(cost) if plan.is_forced => report.line(&format!("Forced: {cost}.")),
             Some(cost) => {

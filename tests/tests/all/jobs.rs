@@ -64,7 +64,12 @@ fn an_interrupted_run_is_repeated_and_one_that_has_ended_is_not() {
     assert!(!has_record());
     cluster.run("systole service start report --yes --hold 0");
     eventually("the record begins anew", has_record);
-    cluster.run("systole service remove report --yes");
+    cluster.run("crm_attribute -n maintenance-mode -v true");
+    cluster
+        .lab
+        .sh("alpha", "systole service remove report --yes")
+        .ends(113, &["would not stop, and nothing was changed"]);
+    cluster.run("crm_attribute -n maintenance-mode -D && systole service remove report --yes");
     assert!(!has_record());
     assert_eq!(runs(), ["gamma", &second]);
 }

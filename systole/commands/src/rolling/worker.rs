@@ -445,8 +445,8 @@ pub(super) fn incomplete_copy(document: &Element, view: &View) -> Option<String>
     ))
 }
 
-/// What would run nowhere while this node is in standby.
-pub(super) fn cost_of_emptying(document: &Element, node: &str) -> Result<Option<String>, Failure> {
+/// Predicts the standby of a node.
+pub(super) fn emptying(document: &Element, node: &str) -> Result<Forecast, Failure> {
     let standby = format!("standby {node}");
     let (mut held, now_s) = (document.clone(), time::now_s());
     steering::hold(
@@ -454,7 +454,12 @@ pub(super) fn cost_of_emptying(document: &Element, node: &str) -> Result<Option<
         &View::of(document, now_s),
     );
     let after = diagnosis::explain::suppose(held, &standby, now_s)?;
-    let mut stops = Forecast::of(document, &after).stops;
+    Ok(Forecast::of(document, &after))
+}
+
+/// What would run nowhere while this node is in standby.
+pub(super) fn cost_of_emptying(document: &Element, node: &str) -> Result<Option<String>, Failure> {
+    let mut stops = emptying(document, node)?.stops;
     // A fence device is used whether or not it runs.
     stops.retain(|id| document.find_id(id).and_then(|r| r.attr("class")) != Some("stonith"));
     let stops = forecast::listed(&stops);

@@ -39,6 +39,9 @@ fn a_move_is_refused_until_the_next_node_has_what_the_server_reads() {
     order("service move web gamma").ends(107, &[lack]);
     order("service move web gamma --force --dry-run").ends(0, &[lack]);
     order("node standby beta --dry-run").ends(0, &["web reads files on beta"]);
+    hosts
+        .sh("alpha", "systole node rolling beta --run true --dry-run")
+        .ends(0, &["Warning: web reads files on beta"]);
     hosts.on("gamma", "echo new >/usr/local/shop/cert1.pem");
     order("service move web gamma").ends(0, &["web runs on gamma"]);
 }
