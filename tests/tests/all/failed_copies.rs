@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
+use std::time::Duration;
 use tests::{
+    Wait,
     cluster::{Cluster, eventually},
     executable,
     hosts::put,
@@ -39,6 +41,15 @@ fn shows(cluster: &Cluster, node: &str, command: &str, words: &str) {
     });
 }
 
+/// A survivor that has only just booted may not have seen the device report the other node "on". It then does not believe the "off"
+/// (safety.md, 3), and fences that node after the failure timeout and its delay in a pair, which are 37 s together.
+fn cut_power(cluster: &Cluster, node: &str, survivor: &str) {
+    cluster.lab.must("off", &[node, "--keep"]);
+    let shown = || cluster.lab.sh(survivor, "crm_mon -1").text;
+    let words = format!("OFFLINE: [ {node} ]");
+    Wait::up_to(Duration::from_secs(70)).until_or_show(&words, || shown().contains(&words), shown);
+}
+
 #[test]
 #[ignore = "needs a lab"]
 fn a_copy_that_could_not_start_is_not_promoted_even_after_a_boot() {
@@ -61,24 +72,12 @@ fn a_copy_that_could_not_start_is_not_promoted_even_after_a_boot() {
     cluster.on(copy, "rm -r /run/store");
     shows(&cluster, primary, constraints, HOLD);
 
-    cluster.lab.must("off", &[copy, "--keep"]);
-    shows(
-        &cluster,
-        primary,
-        "crm_mon -1",
-        &format!("OFFLINE: [ {copy} ]"),
-    );
+    cut_power(&cluster, copy, primary);
     cluster.lab.must("on", &[copy]);
     shows(&cluster, primary, "crm_mon -1", "Online: [ alpha beta ]");
     shows(&cluster, copy, "crm_mon -1f", "fail-count=1000000");
     cluster.on(primary, "crm_resource --wait");
-    cluster.lab.must("off", &[primary, "--keep"]);
-    shows(
-        &cluster,
-        copy,
-        "crm_mon -1",
-        &format!("OFFLINE: [ {primary} ]"),
-    );
+    cut_power(&cluster, primary, copy);
     repair(copy);
     let why = format!("db is not promoted, because {primary}");
     shows(&cluster, copy, "systole status", &why);
