@@ -7,18 +7,23 @@ use cib::{
     options::resource::REMOTE_NODE,
 };
 use client::{
+    daemon::Daemon,
     nodes::{Kind, Node},
     source::{ChangeError, Source},
 };
+use proto::tasks::{Task, outcome, task};
 use protocol::{
+    record::RecordKind,
     copies::{self, Advice, Report, State},
     request::Request,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
+    path::PathBuf,
     time::Duration,
 };
+use transport::members::{List, Member};
 
 /// A cluster without a quorum does not answer a change, and the agent must not keep a demotion waiting.
 const LIMIT: Duration = Duration::from_secs(2);
@@ -87,6 +92,54 @@ impl Cluster {
     /// A file has no feature level.
     pub(crate) fn feature_level(&mut self) -> Option<u32> {
         self.source.live().ok()?.view().ok()?.feature_level
+    }
+
+    /// The members as this node's daemons have last saved them.
+    pub(crate) fn members(&mut self) -> Result<BTreeMap<String, Member>, String> {
+        Ok(List::saved(self.daemon()?.config())?.members)
+    }
+
+    /// The folder for files that outlast a boot.
+    pub(crate) fn state_dir(&mut self) -> Result<PathBuf, String> {
+        Ok(self.daemon()?.config().paths.state_dir.clone())
+    }
+
+    fn daemon(&mut self) -> Result<&mut Daemon, String> {
+        self.source.live().map_err(|failure| failure.text)
+    }
+
+    /// Has a task performed on some nodes, and returns the answers of those on which it has succeeded.
+    pub(crate) fn dispatch(&mut self, kind: task::Kind, nodes: &[String]) -> Result<Vec<String>, String> {
+        let reply = self.daemon()?.dispatch(Task { kind: Some(kind) }, nodes);
+        let outcomes = reply.map_err(|error| error.to_string())?.outcomes.into_values();
+        let answers = outcomes.filter_map(|it| match it.kind? {
+            outcome::Kind::Done(answer) => Some(answer),
+            _ => None,
+        });
+        Ok(answers.collect())
+    }
+
+    /// Adds a line to the cluster's history.
+    pub(crate) fn tell_history(&mut self, what: &str) -> Result<(), String> {
+        self.ask(&Request::Record {
+            origin: client::daemon::origin(),
+            kind: RecordKind::Done,
+            what: what.to_owned(),
+        })
+    }
+
+    /// Sets or deletes a private attribute of this node. The document does not show those.
+    pub(crate) fn set_private(&mut self, name: &str, value: Option<&str>) -> Result<(), String> {
+        self.ask(&Request::Attribute {
+            node: self.me.as_str().into(),
+            name: name.to_owned(),
+            value: value.map(str::to_owned),
+        })
+    }
+
+    fn ask(&mut self, request: &Request) -> Result<(), String> {
+        let answer = self.daemon()?.request(request, Some(LIMIT));
+        answer.map(drop).map_err(|error| error.to_string())
     }
 
     /// The clone around the agent's primitive.
@@ -250,9 +303,7 @@ impl Cluster {
             node: Some(node.into()),
             failed_only: true,
         };
-        let daemon = self.source.live().map_err(|failure| failure.text)?;
-        let answer = daemon.request(&request, Some(LIMIT));
-        answer.map(drop).map_err(|error| error.to_string())
+        self.ask(&request)
     }
 
     /// What each node on which the primitive runs says about its copy.

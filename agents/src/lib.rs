@@ -12,11 +12,14 @@ pub mod check;
 mod clients;
 mod cluster;
 mod control_group;
+pub mod files;
 pub mod hang;
 mod interfaces;
 pub mod job;
+mod learning;
 mod listening;
 pub mod mariadb;
+pub mod mirror;
 pub mod notify;
 mod observe;
 mod outlook;
@@ -32,6 +35,7 @@ pub mod script;
 mod selinux;
 mod systemd;
 mod watcher;
+pub mod wire;
 
 pub use systemd::guards;
 
@@ -54,6 +58,10 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     let call = Call::from_environment();
     let result = match words.as_slice() {
         ["check", action] => check::run(action, &call),
+        ["files", action] => files::run(action, &call),
+        ["learn", moment, folder] => learning::of_control_group(&call, moment, folder)
+.map(|()| OcfCode::Success).map_err(Failure::from),
+        ["mirror", action] => mirror::run(action, &call),
         ["job", action] => job::run(action, &call),
         ["notify", action] => notify::run(action, &call),
         ["announce", count, pause_ms, places @ ..] => announce::run(count, pause_ms, places)
@@ -90,6 +98,7 @@ mod tests {
             redis::LAST_PRIMARY,
             replicated::READABLE,
             check::FAILED,
+            cib::notes::OF_FILES,
             cib::notes::OF_JOB,
             cib::routes::RECORD,
             cib::routes::SHORTAGE,

@@ -14,7 +14,6 @@ mod hang;
 mod health;
 mod init_script;
 mod journal;
-mod learning;
 mod machine;
 mod manager;
 mod record;
@@ -24,7 +23,7 @@ mod stop;
 mod timer;
 mod unit;
 
-use crate::call::{Call, Failure};
+use crate::{call::{Call, Failure}, learning::{self, Moment}};
 use manager::{Job, Manager};
 use ocf_runner::{
     OcfCode,
@@ -83,7 +82,7 @@ impl Operation {
             Verb::Reload => self.manager.run(Job::Reload, self.name()),
             Verb::Keep => Ok(drop_ins::keep(self)?),
             Verb::LoadDropIns => Ok(drop_ins::load_in_turn(self)?),
-            Verb::Learn => Ok(learning::watch(self)?),
+            Verb::Learn => Ok(learning::watch(&self.call, || self.is_resource(self.name()))?),
         }
     }
 
@@ -105,7 +104,7 @@ impl Operation {
         let Some((code, text)) = unit.failure(&left) else {
             if self.request.verb == Verb::Adopt {
                 drop_ins::adopt(self, &unit);
-                learning::go_on(self, &unit);
+                self.learn(Moment::Monitor, &unit);
                 if let Some(text) = timer::is_job(self)
                     .then(|| timer::follow(self, &unit))
                     .flatten()
@@ -136,7 +135,7 @@ impl Operation {
             |failure, unit: &str| journal::quoted_in(failure, unit, self.began.elapsed());
         drop_ins::protect(self);
         let unit = drop_ins::load(self);
-        learning::begin(self, &unit);
+        self.learn(Moment::Start, &unit);
         self.open_sockets(&unit);
         if timer::is_job(self) && unit.is_down() {
             timer::take_over(self, &unit)?;
@@ -161,6 +160,13 @@ impl Operation {
         }
         let failure = unit.failure_after_start();
         failure.map_or(Ok(()), |text| Err(explained(text.into(), &unit.id)))
+    }
+
+    /// Has the files of the unit watched, and those of the units that stop with it.
+    fn learn(&self, moment: Moment, unit: &Unit) {
+        let related = unit.grouped().chain(&unit.triggers).chain([&unit.id]);
+        let request = Request { verb: Verb::Learn, ..self.request.clone() };
+        learning::begin(&self.call, moment, related.cloned().collect(), &request.arguments());
     }
 
     /// Opens the sockets that the boot would have opened without their guards. The unit may get its connections in no other way.

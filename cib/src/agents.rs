@@ -95,6 +95,7 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     // Databases and storage.
     ("systole", "postgresql mariadb", &[SetsOldDataAside]),
     ("systole", "postgresql redis mariadb", &[WaitsForStandbys]),
+    ("systole", "mirror", &[NeedsPromotionScore, ReportsCopies, SetsOldDataAside]),
     ("systole", "redis", &[CanBeCache]),
     ("systole", "postgresql redis mariadb", &[WaitsWhenSilent, NeedsPromotionScore, ReportsCopies]),
     ("systole", "postgresql redis mariadb", &[FailsOverWhileReplicaStops]),
@@ -112,7 +113,7 @@ const TABLE: &[(&str, &str, &[Capability])] = &[
     (ANY, "Filesystem", &[Mounts]),
     (ANY, "lvmlockd", &[UsesLockManager]),
     // Addresses, routes, proxies, web servers and observers.
-    ("systole", "vip hetzner-failover-ip ipvs ping health HealthCPU attribute ClusterMon Dummy compare", &[KeepsNoData]),
+    ("systole", "vip hetzner-failover-ip ipvs ping health HealthCPU attribute ClusterMon Dummy compare files", &[KeepsNoData]),
     ("heartbeat", "IPaddr IPaddr2 IPv6addr IPsrcaddr SendArp Route ethmonitor", &[KeepsNoData]),
     ("heartbeat", "ldirectord apache nginx pound varnish MailTo Dummy", &[KeepsNoData]),
     ("pacemaker", "ping HealthCPU attribute ClusterMon Dummy", &[KeepsNoData]),

@@ -1,4 +1,4 @@
-//! What the agents of replicated services and of jobs note in the configuration, some of them at every monitor.
+//! What the agents of replicated services, jobs and copied files note in the configuration, some of them at every monitor.
 //!
 //! These cluster properties and node attributes are no change by a person. They are recognised by their names.
 
@@ -9,6 +9,9 @@ pub const OF_HANA: [&str; 2] = ["hana_", "lpa_"];
 
 /// What follows the id of a job in the name of the cluster property with its last run.
 pub const OF_JOB: &str = "-systole-last-run";
+
+/// What follows the id of a resource in the name of the cluster property with the newest version of its copied files.
+pub const OF_FILES: &str = "-systole-version";
 
 /// The sections that have notes.
 const SECTIONS: [&str; 2] = ["crm_config", "nodes"];
@@ -40,7 +43,7 @@ pub fn without(document: &Element) -> Element {
         let name = pair.attr("name").filter(|_| pair.name() == "nvpair");
         name.is_some_and(|name| {
             OF_HANA.iter().any(|start| name.starts_with(start))
-                || name.ends_with(OF_JOB)
+                || [OF_JOB, OF_FILES].iter().any(|end| name.ends_with(end))
                 || ids.iter().any(|id| mentions(name, id))
         })
     };

@@ -2,6 +2,7 @@
 
 mod copies;
 mod declared;
+mod learning;
 mod servers;
 mod shortage;
 mod tracking;
@@ -49,6 +50,7 @@ pub(crate) struct Agents {
     events: Events,
     declared: ReportedAgents,
     observers: copies::Observers,
+    learners: learning::Learners,
     units: units::UnitWatcher,
     guards: Guards,
     safeguards: Safeguards,
@@ -101,6 +103,7 @@ impl Agents {
             events,
             declared: ReportedAgents::default(),
             observers: copies::Observers::default(),
+            learners: learning::Learners::default(),
             life: life.id.as_str().into(),
             simulated,
             running: Arc::default(),
@@ -180,6 +183,9 @@ impl Agents {
         let tracked = self.tracker.resource(&self.runner, &ordered);
         if let Some(tracked) = &tracked {
             tracked.before(&mut ordered).await;
+            if let Some(group) = tracked.group_folder() {
+                self.learners.before(&self.runner, &ordered, &group).await;
+            }
         }
         self.units.follow(&self.runner, &ordered);
         let execution = Execution {

@@ -13,12 +13,14 @@ pub const SHIPPED: &[(&str, &str)] = &[
     ("systole/check", CHECK),
     ("systole/compare", COMPARE),
     ("systole/controld", CONTROLD),
+    ("systole/files", FILES),
     ("systole/haresource", HARESOURCE),
     ("systole/health", HEALTH),
     ("systole/hetzner-failover-ip", FAILOVER_IP),
     ("systole/ipvs", IPVS),
     ("systole/job", JOB),
     ("systole/mariadb", MARIADB),
+    ("systole/mirror", MIRROR),
     ("systole/notify", NOTIFY),
     ("systole/ping", PING),
     ("systole/postgresql", POSTGRESQL),
@@ -53,6 +55,7 @@ const STATEFUL: &str = include_str!("../../agents/ocf/systole/Stateful");
 const CHECK: &str = include_str!("../../agents/ocf/systole/check");
 const COMPARE: &str = include_str!("../../agents/ocf/systole/compare");
 const CONTROLD: &str = include_str!("../../agents/ocf/systole/controld");
+const FILES: &str = include_str!("../../agents/ocf/systole/files");
 const HARESOURCE: &str = include_str!("../../agents/ocf/systole/haresource");
 const HEALTH: &str = include_str!("../../agents/ocf/systole/health");
 const FAILOVER_IP: &str = include_str!("../../agents/ocf/systole/hetzner-failover-ip");
@@ -60,6 +63,7 @@ const IPVS: &str = include_str!("../../agents/ocf/systole/ipvs");
 const JOB: &str = include_str!("../../agents/ocf/systole/job");
 const NOTIFY: &str = include_str!("../../agents/ocf/systole/notify");
 const MARIADB: &str = include_str!("../../agents/ocf/systole/mariadb");
+const MIRROR: &str = include_str!("../../agents/ocf/systole/mirror");
 const PING: &str = include_str!("../../agents/ocf/systole/ping");
 const POSTGRESQL: &str = include_str!("../../agents/ocf/systole/postgresql");
 const REDIS: &str = include_str!("../../agents/ocf/systole/redis");

@@ -34,6 +34,9 @@ pub struct Report {
     /// How much of a new copy has arrived.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub percent: Option<u8>,
+    /// How large and how full it is, if it has a volume of its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub space: Option<Space>,
     /// When a comparison of all its data last found it equal to the primary, in seconds since the epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub equal_at_s: Option<i64>,
@@ -49,6 +52,15 @@ pub struct Report {
     /// What the instances of an agent tell each other.
     #[serde(skip_serializing_if = "serde_json::Value::is_null")]
     pub for_agents: serde_json::Value,
+}
+
+/// The volume of a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Space {
+    /// Its size.
+    pub bytes: u64,
+    /// How much of it is in use.
+    pub used_percent: u8,
 }
 
 /// What a copy is doing.
@@ -186,6 +198,10 @@ impl fmt::Display for Report {
         })?;
         if let Some(percent) = self.percent {
             write!(f, ", {percent} % done")?;
+        }
+        if let Some(space) = self.space {
+            let (used, mebibytes) = (space.used_percent, space.bytes >> 20);
+            write!(f, ", {used} % of {mebibytes} MiB used")?;
         }
         match self.lag_bytes {
             None => Ok(()),

@@ -13,12 +13,17 @@ use std::process::Command;
 
 /// Runs an action of the driver's [`Driver::work`] in the background, with the parameters of this call.
 pub(crate) fn spawn<D: Driver>(call: &Call, action: &str) -> Result<Process, String> {
+    spawn_of(D::State::AGENT, call, action)
+}
+
+/// The same for an action of any agent.
+pub(crate) fn spawn_of(agent: &str, call: &Call, action: &str) -> Result<Process, String> {
     let mut worker = Command::new("/proc/self/exe");
     // With the mark, the worker would be taken for a part of the operation that has started it.
     worker
         .envs(call.variables())
         .env_remove(process::MARK_VARIABLE);
-    let child = programs::in_background(&mut worker, D::State::AGENT, action).spawn();
+    let child = programs::in_background(&mut worker, agent, action).spawn();
     let child = child.map_err(|error| format!("cannot start the action {action}: {error}"))?;
     Process::with_id(child.id().cast_signed())
         .ok_or_else(|| format!("the action {action} has ended at once"))

@@ -19,7 +19,7 @@ const STATE_ATTRIBUTE_PREFIXES: [&str; 8] = [
 ];
 
 /// The suffixes of the names of attributes in which the cluster or an agent stores state. A resource id comes before the suffix.
-const STATE_ATTRIBUTE_SUFFIXES: [&str; 15] = [
+const STATE_ATTRIBUTE_SUFFIXES: [&str; 16] = [
     "-copies",
     "-failed",
     "-last-committed",
@@ -31,6 +31,7 @@ const STATE_ATTRIBUTE_SUFFIXES: [&str; 15] = [
     "-safe-to-bootstrap",
     "-short-of",
     "-status",
+    crate::notes::OF_FILES,
     crate::notes::OF_JOB,
     "-xlog-loc",
     "_REPL_INFO",

@@ -117,6 +117,11 @@ impl Tracker {
 }
 
 impl Tracked<'_> {
+    /// Returns the folder of the resource's control group, if the node has control groups.
+    pub(super) fn group_folder(&self) -> Option<PathBuf> {
+        self.members.group_folder()
+    }
+
     /// Prepares an operation. A stop destroys the pid file and the ancestry by which a server outside the group is recognised.
     pub(super) async fn before(&self, action: &mut Action) {
         if STARTING.contains(&&*action.operation) {

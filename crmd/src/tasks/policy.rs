@@ -25,7 +25,13 @@ pub(super) fn check(kind: &Kind, user: &Subject<'_>, document: &Element) -> Resu
         {
             "only those who may add resources may try new ones on the nodes"
         }
-        Kind::Inventory(_) => return Ok(()),
+        Kind::Directories(_) if !adds_resources(user, document) => {
+            "only those who may add resources may try new ones on the nodes"
+        }
+        Kind::Inventory(_) | Kind::Directories(_) => return Ok(()),
+        Kind::Files(_) => {
+            "only root and hacluster may read or change copied files while enable-acl is on"
+        }
         Kind::Ready(_) | Kind::Begin(_) | Kind::Resume(_) | Kind::Cancel(_) | Kind::Stop(_) => {
             "only root and hacluster may control a rolling maintenance or stop nodes while enable-acl is on"
         }
@@ -40,7 +46,9 @@ pub(super) fn check(kind: &Kind, user: &Subject<'_>, document: &Element) -> Resu
 pub(super) fn history(kind: &Kind, nodes: &BTreeSet<String>) -> Vec<String> {
     let nodes = Vec::from_iter(nodes.iter().map(String::as_str)).join(", ");
     match kind {
-        Kind::Inventory(_) | Kind::Ready(_) => Vec::new(),
+        Kind::Inventory(_) | Kind::Directories(_) | Kind::Ready(_) => Vec::new(),
+        // The node that stores a new version writes that into the history itself.
+        Kind::Files(_) => Vec::new(),
         Kind::Begin(order) => with_command(format!("rolling maintenance of {nodes}"), order),
         Kind::Resume(order) => {
             with_command("resumption of the rolling maintenance".to_owned(), order)

@@ -1,7 +1,8 @@
-//! Reads the processes ([`proc`]) and the sockets ([`sockets`]) of this host, and replaces files in one step ([`mod@file`]).
+//! Reads the processes ([`proc`]), the mounts ([`mounts`]) and the sockets ([`sockets`]) of this host, and replaces files in one step ([`mod@file`]).
 //!
 //! Nothing here starts a program, sends a signal or decides anything. Every call blocks, and needs no runtime.
 
 pub mod file;
+pub mod mounts;
 pub mod proc;
 pub mod sockets;

@@ -145,7 +145,7 @@ fn act(verb: Verb, path: PathBuf, report: &mut Report) -> Result<(), Failure> {
         Verb::Start(start) if start.verb.foreground => {
             return supervisor::run_supervisor_in_foreground(&path);
         }
-        Verb::Stop(stop) => stop.others(&path)?,
+        Verb::Stop(stop) => stop.prepare(&path)?,
         _ => {}
     }
     let runtime = tokio::runtime::Builder::new_current_thread()

@@ -132,8 +132,7 @@ impl Verb {
             ));
         }
         if let Some(end) = end {
-            let present = View::of(&document, client::time::now_s());
-            order.warnings = crate::inspection::learned::left_behind(&mut source, &present, end);
+            order.warnings = crate::inspection::learned::left_behind(&mut source, &document, end);
         }
         let Some((_, view)) = order.carry_out(&mut source, &which.manner, report, &[], goal)?
         else {

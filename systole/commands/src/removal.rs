@@ -28,7 +28,9 @@ use std::{
 pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 
 /// The ends of the names of attributes that agents keep for a resource, by the type of the agent. Databases describe their own.
-const KEPT_BY_AGENTS: [(&str, &[&str]); 2] = [
+const KEPT_BY_AGENTS: [(&str, &[&str]); 4] = [
+    ("files", &[cib::notes::OF_FILES]),
+    ("mirror", &[ocf_agents::replicated::RECORD]),
     (
         "hetzner-failover-ip",
         &[cib::routes::RECORD, cib::routes::SHORTAGE],
@@ -186,7 +188,15 @@ fn release(
     loop {
         let look = scope.look(source)?;
         if look.rests || Instant::now() >= until {
-            return Ok(());
+            // The files of a mirror are not in their directory before its probe has succeeded.
+            let is_mirror = |it: &&String| parts::of(&look.view, std::slice::from_ref(it)).iter().any(|it| it.agent == ocf_agents::mirror::AGENT);
+            let mirrors = Vec::from_iter(tops.iter().filter(is_mirror).cloned());
+            let why = parts::failures(&look.view, &mirrors);
+            if mirrors.is_empty() || look.rests && why.is_empty() {
+                return Ok(());
+            }
+            let text = format!("nothing was removed, because the files have not been copied out of their mirror yet{why}\nTo go on, repeat this command");
+            return Err(Failure::new(exit::UNSATISFIED, text));
         }
         look.pause();
     }

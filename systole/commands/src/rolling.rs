@@ -217,12 +217,13 @@ fn check(
         report.line(&warning);
     }
     for node in &plan.nodes {
-        if let Some(end) = worker::emptying(document, node)?.end {
-            for warning in crate::inspection::learned::left_behind(source, view, &end) {
+        let forecast = worker::emptying(document, node)?;
+        if let Some(end) = &forecast.end {
+            for warning in crate::inspection::learned::left_behind(source, document, end) {
                 report.line(&format!("Warning: {warning}"));
             }
         }
-        match worker::cost_of_emptying(document, node)? {
+        match worker::cost_of_emptying(document, node, forecast) {
             Some(cost) if plan.is_forced => report.line(&format!("Forced: {cost}.")),
             Some(cost) => {
                 let text = format!("nothing was begun: {cost}; to accept that: --force");

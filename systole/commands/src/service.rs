@@ -9,10 +9,13 @@ mod connections;
 mod control;
 mod convert;
 mod copies;
+mod data;
+mod files;
 mod first_node;
 mod in_place;
 mod list;
 mod locks;
+pub(crate) mod mirrors;
 mod outline;
 mod outlook;
 mod password;
@@ -69,7 +72,9 @@ enum Verb {
     Cleanup(control::Cleanup),
     /// Stop a service and remove everything that the cluster knows about it. Its data is kept.
     Remove(remove::Remove),
-    /// Let a database without a primary go on with the data of one node, and lose the commits that it lacks.
+    /// List the versions of the files that are copied with a service, go back to one, or settle an edit on another node.
+    Files(files::Files),
+    /// Let a database or a mirror without a primary go on with the data of one node, and lose the commits that it lacks.
     Promote(promote::Promote),
     /// Change a PostgreSQL service from the agent ocf:heartbeat:pgsql to ocf:systole:postgresql. It is restarted.
     Convert(convert::Convert),
@@ -91,6 +96,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Verb::Restart(restart) => restart.run(report),
         Verb::Cleanup(cleanup) => cleanup.run(report),
         Verb::Remove(remove) => remove.run(report),
+        Verb::Files(files) => files.run(report),
         Verb::Promote(promote) => promote.run(report),
         Verb::Convert(convert) => convert.run(report),
     })

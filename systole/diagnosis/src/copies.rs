@@ -105,6 +105,9 @@ impl Serialize for Copy {
         map.serialize_entry("state", report.state.name())?;
         map.serialize_entry("lag_bytes", &report.lag_bytes)?;
         map.serialize_entry("percent", &report.percent)?;
+        if let Some(space) = &report.space {
+            map.serialize_entry("space", space)?;
+        }
         map.serialize_entry("equal_at_s", &report.equal_at_s)?;
         map.serialize_entry("problem", &report.problem)?;
         map.end()

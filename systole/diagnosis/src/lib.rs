@@ -26,6 +26,7 @@ pub mod routes;
 mod settled_state;
 pub mod status;
 mod successors;
+pub mod moving_files;
 pub mod unsafe_settings;
 pub mod verification;
 pub mod view;

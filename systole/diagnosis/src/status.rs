@@ -38,6 +38,7 @@ mod staleness;
 pub mod takeover;
 mod undoing;
 mod unprobed;
+mod files;
 mod unsafe_settings;
 mod votes;
 pub mod watchdogs;
@@ -617,7 +618,7 @@ impl Answer {
             ports_in_file: Some(ports),
             rebooting: devices::rebooting(&mut source, &live, now_s),
             low_level: feature_level::too_low(&live, feature_level::is_held(&document, now_s)),
-            unsafe_settings: unsafe_settings::problems(&mut source),
+            unsafe_settings: unsafe_settings::problems(&mut source, (&document, &view), now_s),
             live: Some(live),
             fencing: Some(fencing),
         };

@@ -39,7 +39,7 @@ pub(crate) use bmc::{BmcArgs, answer_bmc};
 const PACKAGES: &[&str] = &["binutils", "debootstrap", "iproute2", "openipmi"];
 
 /// What it also needs for the plays in qemu.
-const FOR_QEMU: &[&str] = &["e2fsprogs", "openssh-client", "qemu-system-x86", "xz-utils"];
+const FOR_QEMU: &[&str] = &["e2fsprogs", "openssh-client", "qemu-system-x86", "xz-utils", "zstd"];
 
 /// An error means that the suite cannot go on as planned. It says why.
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
@@ -53,6 +53,9 @@ pub(crate) struct MachinesArgs {
     /// Of the plays gfs2 and gfs2-pair, run only these steps.
     #[arg(long, value_name = "STEP", value_delimiter = ',')]
     step: Vec<plays::gfs2::Step>,
+    /// Run the plays with applications on Debian 13 instead of Debian 12.
+    #[arg(long)]
+    debian_13: bool,
     /// Leave the guests up at the end, until ^C.
     #[arg(long)]
     keep: bool,
@@ -125,6 +128,8 @@ fn on_new_guests(
     let site = match ground {
         Ground::Bare => Site::namespaces(&debs.new)?,
         Ground::Locks => Site::qemu(&image::LOCK_USERS)?,
+        Ground::Applications if args.debian_13 => Site::qemu(&image::APPLICATIONS_13)?,
+        Ground::Applications => Site::qemu(&image::APPLICATIONS)?,
         _ => Site::qemu(&image::SERVERS)?,
     };
     let cluster = Cluster::switch_on(
@@ -138,6 +143,7 @@ fn on_new_guests(
         Ground::SharedDisks => cluster.set_up().and_then(|()| storage::set_up(&cluster)),
         Ground::Bare => cluster.on_both(Guest::serves_its_name).map(drop),
         Ground::Locks => Ok(()),
+        Ground::Applications => cluster.install(),
     };
     let played = played.and_then(|()| play::all(plays, &args.step, &cluster, tally));
     tally.end_group();

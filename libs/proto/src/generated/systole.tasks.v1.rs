@@ -18,7 +18,7 @@ pub struct DispatchReply {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Task {
-    #[prost(oneof = "task::Kind", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "task::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub kind: ::core::option::Option<task::Kind>,
 }
 /// Nested message and enum types in `Task`.
@@ -43,6 +43,12 @@ pub mod task {
         /// begin to leave the cluster and to end the daemons
         #[prost(message, tag = "6")]
         Stop(super::Nothing),
+        /// describe directories that are about to be mirrored
+        #[prost(message, tag = "7")]
+        Directories(super::Directories),
+        /// work on the node's copy of a service's files
+        #[prost(message, tag = "8")]
+        Files(super::Files),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -52,6 +58,23 @@ pub struct Inventory {
     /// a `<configuration>` that is about to be added; empty: the configured resources
     #[prost(string, tag = "1")]
     pub additions: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Directories {
+    #[prost(string, repeated, tag = "1")]
+    pub paths: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// the device that is meant for the mirror; may be empty
+    #[prost(string, tag = "2")]
+    pub device: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Files {
+    /// the id of a primitive of the agent `files`, whose parameters name the paths
+    #[prost(string, tag = "1")]
+    pub resource: ::prost::alloc::string::String,
+    /// JSON, which only that agent reads
+    #[prost(string, tag = "2")]
+    pub order: ::prost::alloc::string::String,
 }
 /// What each node does in a rolling maintenance.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

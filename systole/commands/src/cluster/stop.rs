@@ -6,12 +6,14 @@ use super::{
     majority,
     output::say,
 };
-use crate::rolling::full_stop;
+use crate::{inspection::learned, rolling::full_stop};
 use clap::Args;
 use client::{daemon::Daemon, source::Source, time};
 use rustix::process::{Pid, Signal, kill_process};
 use std::{
     path::Path,
+    sync::mpsc,
+    thread,
     time::{Duration, Instant},
 };
 use supervise::{STOPPING, SUPERVISOR};
@@ -38,9 +40,12 @@ pub(super) struct Stop {
 }
 
 impl Stop {
-    /// With `--all`, does what comes before the stop of this node. It blocks, so it must be called outside a runtime.
-    pub(super) fn others(&self, path: &Path) -> Result<(), Failure> {
+    /// Does what comes before the stop of this node. It blocks, so it must be called outside a runtime.
+    pub(super) fn prepare(&self, path: &Path) -> Result<(), Failure> {
         if !self.all {
+            if !self.force {
+ warn_of_files(path);
+}
             return Ok(());
         }
         let mut source = Source::Live(Box::new(Daemon::connect_with(path)?));
@@ -65,6 +70,18 @@ impl Stop {
             ));
         }
         stop(config, path, self.timeout.map(Duration::from_secs)).await
+    }
+}
+
+/// Names the files that the services of this node would miss on their next nodes. A daemon that does not answer delays the stop only briefly.
+fn warn_of_files(path: &Path) {
+    let ((sender, receiver), path) = (mpsc::channel(), path.to_owned());
+    thread::spawn(move || {
+        let mut source = Source::Live(Box::new(Daemon::connect_with(&path).ok()?));
+        sender.send(learned::left_behind_here(&mut source).ok()?).ok()
+    });
+    for warning in receiver.recv_timeout(Duration::from_secs(5)).unwrap_or_default() {
+        say(format_args!("Warning: {warning}"));
     }
 }
 

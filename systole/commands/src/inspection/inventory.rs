@@ -16,7 +16,7 @@ use crate::{
 };
 use cib::Element;
 use client::{agents, time};
-use ocf_agents::guards::{Forecast, Guards};
+use ocf_agents::{files, guards::{Forecast, Guards}};
 use ocf_runner::{Agent, Runner};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -191,6 +191,8 @@ pub(crate) struct Taker {
     runner: Runner,
     /// Folders on which the cluster mounts file systems. What is below them exists on one node only.
     mounted: Vec<PathBuf>,
+    /// The paths that the cluster copies. The status says where they differ.
+    copied: Vec<PathBuf>,
     /// The paths that each agent uses unless it is given others.
     defaults: BTreeMap<String, BTreeMap<String, PathBuf>>,
     /// Files whose packages matter, with the resources that need them.
@@ -206,6 +208,7 @@ impl Taker {
         Self {
             runner: agents::runner(),
             mounted: risks::mounted(needs),
+            copied: needs.iter().filter(|it| it.agent == files::AGENT).filter_map(|it| it.parameter(files::PATHS)).flat_map(files::paths).map(PathBuf::from).collect(),
             defaults: BTreeMap::new(),
             packaged: BTreeMap::new(),
             items: BTreeMap::new(),
@@ -335,7 +338,7 @@ impl Taker {
         let known = BTreeSet::from_iter(known);
         for need in needs {
             for file in read.get(&need.id).into_iter().flatten() {
-                if !self.is_mounted(Path::new(file)) && !known.contains(file) {
+                if !self.is_brought(Path::new(file)) && !known.contains(file) {
                     self.note(&need.id, Kind::File, file, || pristine.state(file));
                 }
             }
@@ -376,7 +379,7 @@ impl Taker {
     }
 
     pub(crate) fn path(&mut self, need: &Need, kind: Kind, path: &Path, required: bool) {
-        if self.is_mounted(path) {
+        if self.is_brought(path) {
             return;
         }
         let state = || match kind {
@@ -394,7 +397,7 @@ impl Taker {
     }
 
     pub(crate) fn folder(&mut self, need: &Need, path: &Path) {
-        if self.is_mounted(path) {
+        if self.is_brought(path) {
             return;
         }
         let name = path.display().to_string();
@@ -435,8 +438,9 @@ impl Taker {
         users.insert(need.id.clone());
     }
 
-    fn is_mounted(&self, path: &Path) -> bool {
-        self.mounted.iter().any(|folder| path.starts_with(folder))
+    /// Whether the cluster brings a path to the node on which a service runs.
+    fn is_brought(&self, path: &Path) -> bool {
+        self.mounted.iter().chain(&self.copied).any(|folder| path.starts_with(folder))
     }
 
     pub(crate) fn ask_systemd(&self, unit: &str) -> Option<Unit> {
@@ -504,7 +508,7 @@ impl Taker {
 
     /// Whether some of its files exist only on the node on which it runs.
     fn needs_a_mount(&self, need: &Need) -> bool {
-        need.kind() != "Filesystem" && need.paths.values().any(|p| self.is_mounted(p))
+        need.kind() != "Filesystem" && need.paths.values().any(|p| self.is_brought(p))
     }
 
     /// Warns of settings with which the server loses acknowledged writes, and identifies the storage that all nodes must share.

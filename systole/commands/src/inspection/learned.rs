@@ -4,14 +4,16 @@ use super::{
     inventory::{Inventory, Kind},
     machine, survey,
 };
-use crate::{instances, tasks};
+use crate::{forecast::Forecast, instances, tasks};
 use cib::Element;
-use client::source::Source;
+use client::{Failure, source::Source, time};
+use diagnosis::moving_files;
 use md5::{Digest as _, Md5};
 use ocf_agents::reads;
 use proto::tasks::task;
-use scheduler::view::View;
+use scheduler::{Reading, view::View};
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
     fs,
     path::Path,
@@ -27,13 +29,17 @@ const NAMED: usize = 5;
 pub(super) type Files = BTreeMap<String, Vec<String>>;
 
 /// Returns what the nodes have published of the resources that they run now. Without an answer, nothing is known.
-pub(super) fn files(source: &mut Source, view: &View) -> Files {
-    let running = instances::of(view);
+pub(super) fn files(source: &mut Source, document: &Element) -> Files {
+    let running = instances::of(&View::of(document, time::now_s()));
+    let mut reading = LazyCell::new(|| Reading::of(document, time::now_s()));
     let published = survey::private_attributes(source).unwrap_or_default();
     let lists = published.into_iter().filter_map(|(node, name, value)| {
         let id = name.strip_prefix(reads::ATTRIBUTE)?.to_owned();
         let is_current = running.contains_key(&(id.clone(), node));
-        is_current.then(|| (id, reads::from_value(&value)))
+        let local = is_current.then(|| moving_files::local(&mut reading, &id))?;
+        let mut files = reads::from_value(&value, reads::is_compared);
+        files.retain(|file| !local.iter().any(|it| Path::new(file).starts_with(it)));
+        Some((id, files))
     });
     lists.filter(|(_, files)| !files.is_empty()).collect()
 }
@@ -72,9 +78,9 @@ impl Pristine {
     }
 }
 
-/// Returns a sentence for each server that would move from one state of the cluster to the other, to a node without its present files.
-pub(crate) fn left_behind(source: &mut Source, before: &View, after: &View) -> Vec<String> {
-    let (learned, present) = (files(source, before), instances::of(before));
+/// Returns a sentence for each server that is on another node `after` a change, if that node lacks its present files.
+pub(crate) fn left_behind(source: &mut Source, document: &Element, after: &View) -> Vec<String> {
+    let (learned, present) = (files(source, document), instances::of(&View::of(document, time::now_s())));
     let moves = Vec::from_iter(instances::of(after).into_keys().filter_map(|(id, to)| {
         let (_, from) = present.keys().find(|(running, _)| *running == id)?;
         (*from != to && learned.contains_key(&id)).then(|| (id, from.clone(), to))
@@ -101,6 +107,16 @@ pub(crate) fn left_behind(source: &mut Source, before: &View, after: &View) -> V
         })
     });
     sentences.collect()
+}
+
+/// The same for the servers that would leave this node if it were stopped.
+pub(crate) fn left_behind_here(source: &mut Source) -> Result<Vec<String>, Failure> {
+    let (document, standby) = (source.document()?, format!("standby {}", source.own_node()));
+    if files(source, &document).is_empty() {
+        return Ok(Vec::new());
+    }
+    let after = diagnosis::explain::suppose(document.clone(), &standby, time::now_s())?;
+    Ok(Forecast::of(&document, &after).end.map_or_else(Vec::new, |end| left_behind(source, &document, &end)))
 }
 
 /// A node that does not answer is left out, because a move must stay possible when its node is not well.

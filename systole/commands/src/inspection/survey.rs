@@ -179,7 +179,7 @@ fn inventory(source: &mut Source, additions: &str) -> Result<Inventory, Failure>
         });
     }
     if let Some(ids) = learned::asked_for(&new) {
-        let mut read = learned::files(source, &View::of(&document, time::now_s()));
+        let mut read = learned::files(source, &document);
         read.retain(|id, _| ids.contains(&**id));
         return Ok(Inventory::of_files(&document, &node, &read));
     }
@@ -191,7 +191,7 @@ fn inventory(source: &mut Source, additions: &str) -> Result<Inventory, Failure>
 
 /// Returns this node's inventory for the configured resources.
 pub(crate) fn of_configured(source: &mut Source, document: &Element, node: &str) -> Inventory {
-    let read = learned::files(source, &View::of(document, time::now_s()));
+    let read = learned::files(source, document);
     Inventory::of_configured(document, node, &read)
 }
 

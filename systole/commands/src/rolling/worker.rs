@@ -206,7 +206,7 @@ fn see(source: &mut Source, document: &Element, plan: &Plan) -> Result<Sight, Fa
     let member = state.members.iter().find(|m| *m.node == *own);
     let node = view.nodes.iter().find(|n| n.name == own);
     let cost = match plan.phase == Phase::Checking && !plan.is_forced {
-        true => cost_of_emptying(document, &own)?,
+        true => cost_of_emptying(document, &own, emptying(document, &own)?),
         false => None,
     };
     let is_between_nodes = matches!(plan.phase, Phase::Checking | Phase::Settling);
@@ -458,12 +458,12 @@ pub(super) fn emptying(document: &Element, node: &str) -> Result<Forecast, Failu
 }
 
 /// What would run nowhere while this node is in standby.
-pub(super) fn cost_of_emptying(document: &Element, node: &str) -> Result<Option<String>, Failure> {
-    let mut stops = emptying(document, node)?.stops;
+pub(super) fn cost_of_emptying(document: &Element, node: &str, forecast: Forecast) -> Option<String> {
+    let mut stops = forecast.stops;
     // A fence device is used whether or not it runs.
     stops.retain(|id| document.find_id(id).and_then(|r| r.attr("class")) != Some("stonith"));
     let stops = forecast::listed(&stops);
-    Ok((!stops.is_empty()).then(|| format!("without {node}, this would run nowhere: {stops}")))
+    (!stops.is_empty()).then(|| format!("without {node}, this would run nowhere: {stops}"))
 }
 
 #[cfg(test)]

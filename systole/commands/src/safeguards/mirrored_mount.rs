@@ -42,8 +42,7 @@ pub(super) fn complete(need: &Need, replaced: &mut Parameters) {
 pub(super) fn correct(need: &Need, is_managed: bool) -> Option<Remark> {
     let folder = need.parameter("directory")?;
     // Without the mount, this would change the file system above it.
-    let is_mounted = Command::new("mountpoint").args(["-q", folder]).status();
-    is_mounted.ok().filter(|it| it.success())?;
+    host::mounts::at(&std::fs::canonicalize(folder).ok()?)?;
     let is_lax = || statvfs(folder).is_ok_and(|it| !it.flags().contains(FsFlags::ST_SYNCHRONOUS));
     if is_managed && is_lax() {
         // Whatever this leaves is reported.

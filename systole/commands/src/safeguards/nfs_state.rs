@@ -106,8 +106,7 @@ fn reset_units() -> Result<(), String> {
     changed.retain(|it| *it != SERVER);
     systemctl(&[&["stop"], &changed[..]].concat())?;
     systemctl(&["daemon-reload"])?;
-    let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
-    match mounts.lines().any(|it| it.split(' ').nth(2) == Some("nfs")) {
+    match host::mounts::all().iter().any(|it| it.kind == "nfs") {
         true => systemctl(&["start", "--no-block", MONITOR]),
         false => Ok(()),
     }

@@ -4,7 +4,7 @@ use super::{
     agents, check, copies,
     first_node::FirstNode,
     list::Service,
-    locks, outline, outlook,
+    locks, mirrors::{Plan, Wanted}, outline, outlook,
     password::Password,
     repetition, routes,
     settings::{self, PARAMETERS},
@@ -60,6 +60,7 @@ impl Add {
         let shared =
             sharing::use_addresses_of_databases(&mut self.wish, (&name, template), &document);
         let mut new = template::make(&name, template, &self.wish, &document)?;
+        let mirrors = self.add_files(&name, &mut new, &document, &mut source)?;
         let mut stash = Stash::of(&mut source);
         let mut repeated = new.clone();
         stash.clone().seal(&document, &mut repeated, |_| true)?;
@@ -79,12 +80,13 @@ impl Add {
         }
         self.show(&name, &new, report);
         shared.iter().for_each(|sentence| report.line(sentence));
+        mirrors.show(report);
         let first_node = FirstNode::of((&source, &document), (&name, template), &new);
         let with = |new: &Element| {
             let mut future = document.clone();
             config::merge(
                 future.child_or_insert("configuration"),
-                &first_node.beside(new),
+                &first_node.beside(&mirrors.beside(new)),
             );
             future
         };
@@ -115,7 +117,7 @@ impl Add {
             .as_ref()
             .map(|it| it.for_checks(&new))
             .transpose()?;
-        let asked = asked.as_ref().unwrap_or(&new);
+        let asked = &mirrors.beside(asked.as_ref().unwrap_or(&new));
         let (mut findings, denial, adoption) = check_nodes(&mut source, findings, asked, report)?;
         if findings.iter().any(|finding| finding.fails) && !self.force {
             let text = format!(
@@ -147,6 +149,10 @@ impl Add {
         if !order.is_agreed(&self.manner, Some(&format!("Add {name}?")), report)? {
             report.line(&format!("{name} was not added (--dry-run)."));
             return Ok(exit::OK);
+        }
+        if !mirrors.is_empty() {
+            mirrors.prepare(&mut source, &name)?;
+            is_copied = true;
         }
         let add = |source: &mut Source, report: &mut Report| {
             options.iter().try_for_each(|step| step.apply(source))?;
@@ -196,6 +202,24 @@ impl Add {
         Ok(exit::OK)
     }
 
+    /// Adds what has the files follow the service, except for the mirrors themselves.
+    fn add_files(&self, name: &str, new: &mut Element, document: &Element, source: &mut Source) -> Result<Plan, Failure> {
+        let (wish, mut future) = (&self.wish, document.clone());
+        if document.find_id(name).is_none() {
+            config::merge(future.child_or_insert("configuration"), new);
+        }
+        let (from, flushes) = (wish.from.as_deref(), wish.flushes);
+        let plan = Plan::of(&wish.files, &Wanted { service: name, from, flushes }, &future, source)?;
+        config::merge(new, &plan.ties);
+        if wish.files.copy.is_empty() && wish.files.copy_test.is_none() {
+            return Ok(plan);
+        }
+        let whole = Element::new("cib").with_child(plan.beside(future.child_or_insert("configuration")));
+        let first_node = wish.files.first_node(from.or(plan.first_node.as_deref()), &whole, name, source)?;
+        wish.files.edit_copies(new, name, &first_node, &[])?;
+        Ok(plan)
+    }
+
     /// Whether the first primary depends on the data that the checks find on the nodes.
     fn chooses_after_checks(&self, new: &Element) -> bool {
         let mut databases = new
@@ -218,7 +242,7 @@ impl Add {
             database.is_some_and(|it| it.first_primary() != FirstPrimary::Agent)
         });
         let Some(id) = server.and_then(Element::id) else {
-            if self.wish.from.is_some()
+            if self.wish.from.is_some() && !self.wish.moves_files()
                 || self.wish.without_standby.is_some()
                 || self.wish.read_address.is_some()
             {
@@ -336,7 +360,7 @@ fn check_nodes(
 }
 
 /// Returns the service once it runs and is at rest.
-fn wait(source: &mut Source, name: &str, limit: Duration) -> Result<Service, Failure> {
+pub(super) fn wait(source: &mut Source, name: &str, limit: Duration) -> Result<Service, Failure> {
     let progress = Progress::begin(format!("Starting {name}"));
     let (until, mut idle_looks) = (Instant::now() + limit, 0);
     let document = source.document()?;

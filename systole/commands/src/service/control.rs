@@ -227,11 +227,12 @@ impl Move {
             );
             return Err(Failure::new(exit::UNSAFE, text));
         }
-        let left = learned::left_behind(&mut source, &present, end.unwrap_or(&present));
+        let left = learned::left_behind(&mut source, &document, end.unwrap_or(&present));
         if !left.is_empty() && !self.force {
             let text = format!(
-                "nothing was changed. {}\nCopy these files, or move it anyway with --force. To see all differences: systole compare",
-                left.join(" ")
+                "nothing was changed. {}\nTo have them follow the service: systole service set {} --copy PATH\n\
+                 To move it anyway: --force. To see all differences: systole compare",
+                left.join(" "), self.name
             );
             return Err(Failure::new(exit::UNSAFE, text));
         }

@@ -210,6 +210,10 @@ impl Service {
         }
     }
 
+    pub(super) fn node(&self) -> Option<&str> {
+        self.node.as_deref()
+    }
+
     pub(super) fn has_standbys(&self) -> bool {
         !self.standbys.is_empty()
     }

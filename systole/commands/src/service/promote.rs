@@ -1,4 +1,4 @@
-//! `systole service promote`: lets a database go on with a copy that may lack acknowledged commits.
+//! `systole service promote`: lets a database or a mirror go on with a copy that may lack acknowledged commits.
 
 use super::subject::Subject;
 use crate::{
@@ -14,14 +14,14 @@ use cib::{
 use clap::Args;
 use client::{Failure, exit, nodes::Node, source::Source, time};
 use diagnosis::copies;
-use ocf_agents::replicated::{self, RECORD};
+use ocf_agents::{mirror, replicated::{self, RECORD}};
 use scheduler::view::View;
 use serde_json::json;
 
 #[derive(Debug, Args)]
 #[command(mut_arg("timeout", |timeout| timeout.default_value("3min")))]
 pub(super) struct Promote {
-    /// A service of PostgreSQL, Redis or MariaDB.
+    /// A service of PostgreSQL, Redis or MariaDB, or a mirror.
     name: String,
     /// The node whose data is to count.
     node: String,
@@ -73,7 +73,7 @@ impl Promote {
             )?);
         }
         let others = Vec::from_iter(complete.into_iter().filter(|other| *other != node));
-        let fate = match Agent::named(database.agent()).has(Capability::SetsOldDataAside) {
+        let fate = match Agent::named(database.map_or(mirror::AGENT, Database::agent)).has(Capability::SetsOldDataAside) {
             true => "set aside and replaced",
             false => "replaced",
         };
@@ -90,7 +90,7 @@ impl Promote {
             .child_or_insert("crm_config");
         config::prune(options, &|e| e.attr("name") == Some(&property));
         options.push(replicated::choice(id, &node, present, time::now_s()));
-        database.note_promotion(options, id, &node);
+        database.iter().for_each(|it| it.note_promotion(options, id, &node));
         let order = Order::between(&source, &document, Some(after.clone()));
         self.manner.insist_on_consent(report)?;
         if !order.is_agreed(&self.manner, Some(&format!("Promote {node}?")), report)? {
@@ -106,17 +106,21 @@ impl Promote {
         Ok(exit::OK)
     }
 
-    /// The id of the primitive, and its database.
+    /// The id of the primitive, and its database unless it is a mirror.
     fn server<'d>(
         &self,
         document: &'d Element,
-    ) -> Result<(&'d str, &'static dyn Database), Failure> {
+    ) -> Result<(&'d str, Option<&'static dyn Database>), Failure> {
         let resource = document
             .child("configuration")
             .and_then(|c| c.find_id(&self.name));
         let mut inside = resource.into_iter().flat_map(config::with_descendants);
         let server =
-            inside.find_map(|e| Some((e.id()?, database::of_own_agent(&config::agent(e))?)));
+            inside.find_map(|e| {
+            let (agent, id) = (config::agent(e), e.id()?);
+            let database = database::of_own_agent(&agent);
+            (database.is_some() || agent == mirror::AGENT).then_some((id, database))
+        });
         server.ok_or_else(|| {
             let (name, agents) = (&self.name, database::ALL.map(Database::agent).join(" or "));
             Failure::usage(format!(
@@ -128,7 +132,7 @@ impl Promote {
     /// Nothing is given up while a complete copy is at hand, or for a copy that nobody can see. Returns which copy is the newest.
     fn check_need(
         &self,
-        database: &dyn Database,
+        database: Option<&dyn Database>,
         tops: &[String],
         node: &str,
         document: &Element,
@@ -140,7 +144,7 @@ impl Promote {
         let text = match own.next().map(|copy| copy.report) {
             None => format!("{name} does not run on {node}, so nothing was changed"),
             Some(report) => match &report.problem {
-                Some(problem) if database.can_be_chosen(&report) => {
+                Some(problem) if database.map_or_else(|| mirror::has_data(&report), |it| it.can_be_chosen(&report)) => {
                     return Ok(format!("{}.", problem.what));
                 }
                 Some(_) => format!("{node} has no copy of the database of {name}, so nothing was changed\nTo see which nodes have one: systole status"),

@@ -1,7 +1,7 @@
 //! `systole service remove`: stops a service, and removes its resources, what refers to them, and what their agents have
-//! stored in the cluster. Data on the nodes is never touched.
+//! stored in the cluster. A mirrored directory becomes a plain one, and no other data on the nodes is touched.
 
-use super::{list, locks};
+use super::{list, locks, mirrors};
 use crate::{
     forecast::Goal,
     order::{Manner, Order},
@@ -18,7 +18,7 @@ use serde_json::json;
 #[derive(Debug, Args)]
 #[command(mut_arg("timeout", |timeout| timeout.default_value("5min")))]
 pub(super) struct Remove {
-    /// The name of the service.
+    /// The name of the service, or of one of its mirrors.
     name: String,
     /// Remove it even if other resources depend on it. They stop with it, and then run without it.
     #[arg(long)]
@@ -33,7 +33,9 @@ impl Remove {
         let (mut source, name) = (Source::from_environment()?, &self.name);
         let document = source.document()?;
         let services = list::all(&document, &View::of(&document, time::now_s()));
-        let Some(service) = services.iter().find(|service| service.name == *name) else {
+        let own = services.iter().find(|service| service.name == *name).map(|it| it.resources.clone());
+        let is_mirror = |service: &list::Service| mirrors::of(&document, &service.name).contains(name);
+        let Some(own) = own.or_else(|| services.iter().any(is_mirror).then(|| vec![name.clone()])) else {
             let hint = suggest(name, services.iter().map(|service| service.name.as_str()));
             let is_other =
                 crate::configuration::section(&document, "resources").any(|r| r.id() == Some(name));
@@ -44,13 +46,18 @@ impl Remove {
                 "there is no service '{name}'; {hint}"
             )));
         };
-        let manager = locks::left_over(&document, &service.resources);
+        let manager = locks::left_over(&document, &own);
         if let Some(manager) = &manager {
             report.line(&format!(
                 "Nothing else needs {manager}, so that service is removed too."
             ));
         }
-        let resources = Vec::from_iter(service.resources.iter().cloned().chain(manager));
+        let resources = Vec::from_iter(own.into_iter().chain(manager));
+        let away = mirrors::out_of_reach(&document, &View::of(&document, time::now_s()), &resources);
+        if let Some((directory, node)) = away.filter(|_| !self.force && !source.is_file()) {
+            let text = format!("nothing was removed: {node} is not in service, so it cannot copy the files of {directory} back from its mirror. To leave them in their volume: --force");
+            return Err(Failure::new(exit::UNSAFE, text));
+        }
         let after = removal::rehearse(&document, &resources, self.force)?;
         let order = Order::between(&source, &document, Some(after));
         order.show(&source, report);

@@ -3,7 +3,7 @@
 use super::{
     agents,
     check::{self, Check},
-    connections,
+    connections, copies, data::Data, mirrors::{self, Plan, Wanted},
     relations::{self, Dependent, Relations},
     routes,
     server_settings::{self, Change},
@@ -32,7 +32,7 @@ use std::collections::BTreeSet;
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args([
     "parameters", "unset", "meta", "unset_meta", "op", "after", "with", "apart_from", "independent_of",
     "check", "check_interval", "check_timeout", "check_failures", "check_successes", "check_grace", "no_check",
-    "reset_connections", "follow_route",
+    "reset_connections", "follow_route", "replicate", "mirror_nodes", "copy", "copy_test", "no_copy",
 ]))]
 pub(super) struct Set {
     /// A service, one of its parts, or any other resource.
@@ -53,6 +53,17 @@ pub(super) struct Set {
     /// Remove the check.
     #[arg(long, conflicts_with = "Check")]
     no_check: bool,
+    #[command(flatten)]
+    files: Data,
+    /// No longer copy this path. The files stay on every node. Can be repeated.
+    #[arg(long, value_name = "PATH")]
+    no_copy: Vec<String>,
+    /// With --replicate or --copy: the node whose files count [default: that of the service].
+    #[arg(long, value_name = "NODE")]
+    from: Option<String>,
+    /// With --replicate: the server flushes whatever it must not lose, as a database does. Other writes then do not wait for the other node.
+    #[arg(long, requires = "replicate")]
+    flushes: bool,
     #[command(flatten)]
     relations: Relations,
     /// No longer run it after, with or apart from this service or resource. Can be repeated.
@@ -86,6 +97,7 @@ impl Set {
     pub(super) fn run(&self, report: &mut Report) -> Result<u8, Failure> {
         report.set("changed", json!(false));
         let mut source = Source::from_environment()?;
+        let has_new_mirrors = self.add_mirrors(&mut source, report)?;
         let before = source.document()?;
         let subject = Subject::find(&before, &self.name)?;
         let mut stash = Stash::of(&mut source);
@@ -98,6 +110,7 @@ impl Set {
         }
         let mut unfit = self.edit(after.child_or_insert("configuration"), &subject, &view)?;
         self.edit_check(&before, after.child_or_insert("configuration"))?;
+        self.edit_files((&source, &before), after.child_or_insert("configuration"), &view)?;
         if self.follow_route {
             let configuration = after.child_or_insert("configuration");
             if !routes::follow(configuration, &self.name)? {
@@ -117,7 +130,9 @@ impl Set {
             &describe::changes_with_old_values(&before, &after),
         );
         if after == before {
-            report.line(&format!("{} is unchanged.", self.name));
+            if !has_new_mirrors {
+                report.line(&format!("{} is unchanged.", self.name));
+            }
             return Ok(exit::OK);
         }
         if !(self.force || source.is_file() || source.is_partial()) {
@@ -139,7 +154,7 @@ impl Set {
         let stopping = order
             .forecast
             .iter()
-            .filter(|f| f.stops.iter().any(|id| *id != check::id(&self.name)));
+            .filter(|f| f.stops.iter().any(|id| ![check::id(&self.name), super::data::files_id(&self.name)].contains(id)));
         order
             .checks
             .problems
@@ -171,6 +186,47 @@ impl Set {
             subject.conclude(&document, &view, Goal::Reached, report)?;
         }
         Ok(exit::OK)
+    }
+
+    /// Returns whether there were any to add. This comes before all other changes, and is not a part of their one step.
+    fn add_mirrors(&self, source: &mut Source, report: &mut Report) -> Result<bool, Failure> {
+        let (name, limit) = (&*self.name, self.manner.limit());
+        if self.files.replicate.is_empty() {
+            return Ok(false);
+        }
+        let document = source.document()?;
+        Subject::find(&document, name)?;
+        let wanted = Wanted { service: name, from: self.from.as_deref(), flushes: self.flushes };
+        let plan = Plan::of(&self.files, &wanted, &document, source)?;
+        plan.show(report);
+        let order = Order::between(source, &document, None);
+        if plan.is_empty() || !order.is_agreed(&self.manner, Some(&format!("Mirror the files of {name}?")), report)? {
+            return Ok(!plan.is_empty());
+        }
+        plan.prepare(source, name)?;
+        config::change(source, |it| config::merge(it, &plan.ties))?;
+        report.set("changed", json!(true));
+        let service = super::add::wait(source, name, limit).or_else(|failure| {
+            let why = crate::parts::failures(&View::of(&source.document()?, time::now_s()), &mirrors::of(&source.document()?, name));
+            let text = match failure.code == exit::ERROR && !why.is_empty() && plan.untie_unused(source)? {
+                true => format!("the last pass of the copy has failed, so {name} goes on with its plain directory{why}"),
+                false => format!("{name} does not run yet{why}\nTo see why: systole status"),
+            };
+            Err(Failure::new(failure.code, text))
+        })?;
+        report.line(&format!("{name} runs on {} with its mirror.", service.node().unwrap_or_default()));
+        copies::wait(source, name, limit, report).map(|()| true)
+    }
+
+    fn edit_files(&self, (source, before): (&Source, &Element), configuration: &mut Element, view: &View) -> Result<(), Failure> {
+        if !self.files.mirror_nodes.is_empty() && self.files.replicate.is_empty() {
+            mirrors::change_nodes(&self.files, configuration, &self.name, view)?;
+        }
+        let first_node = match self.files.copy.is_empty() {
+            true => String::new(),
+            false => self.files.first_node(self.from.as_deref(), before, &self.name, source)?,
+        };
+        self.files.edit_copies(configuration, &self.name, &first_node, &self.no_copy)
     }
 
     fn edit_check(&self, before: &Element, configuration: &mut Element) -> Result<(), Failure> {

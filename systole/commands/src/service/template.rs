@@ -15,6 +15,7 @@ mod routed;
 mod vm;
 mod web;
 
+pub(super) use part::Part;
 pub(super) use postgresql::{NODE_LIST, postgresql_primitive};
 pub(super) use redis::WAIT_FOR_LAST_PRIMARY;
 
@@ -36,7 +37,6 @@ use cib::{
 };
 use client::{Failure, time, values};
 use diagnosis::lock_users::LockUsers;
-use part::Part;
 use scheduler::view::{NodeKind, View};
 use std::{iter::once, path::Path};
 
@@ -242,7 +242,7 @@ impl Maker<'_> {
 }
 
 /// Keeps a resource off remote nodes.
-fn on_members(resource: &str) -> Element {
+pub(super) fn on_members(resource: &str) -> Element {
     let id = format!("{resource}{ON_MEMBERS}");
     let condition = config::element("expression", &format!("{id}-if"))
         .with_attr("attribute", "#kind")

@@ -1,6 +1,6 @@
 //! What the user wants: the options of `systole service add`, completed by asking.
 
-use super::{check::Check, relations::Relations, settings::Settings};
+use super::{check::Check, data::Data, relations::Relations, settings::Settings};
 use crate::{configuration::DRBD_DEVICES, report::Report, safeguards::mirrored_mount};
 use clap::{Args, ValueEnum};
 use client::{Failure, values};
@@ -63,7 +63,7 @@ pub(super) struct Wish {
     /// postgresql, mariadb: the data directory [default: the distribution's].
     #[arg(long, value_name = "DIR", value_parser = absolute)]
     pub(super) data: Option<String>,
-    /// postgresql, mariadb: the node that has the database. The others get a copy [default: for mariadb the node with data, or else this node].
+    /// postgresql, mariadb, --replicate, --copy: the node that has the data. The others get a copy [default: for mariadb and --replicate the node with data, or else this node].
     #[arg(long, value_name = "NODE")]
     pub(super) from: Option<String>,
     /// postgresql: whether commits continue with a single copy when no standby is left, or wait [default: continue].
@@ -78,7 +78,7 @@ pub(super) struct Wish {
     /// drbd: the name of the resource in DRBD's configuration.
     #[arg(long, value_name = "RESOURCE", value_parser = text)]
     pub(super) drbd: Option<String>,
-    /// drbd: the server flushes whatever it must not lose, as a database does. Other writes then do not wait for the other node.
+    /// drbd, --replicate: the server flushes whatever it must not lose, as a database does. Other writes then do not wait for the other node.
     #[arg(long)]
     pub(super) flushes: bool,
     /// nfs, web, gfs2: a disk that all nodes share; drbd: DRBD's device. It is mounted where the service runs.
@@ -118,6 +118,8 @@ pub(super) struct Wish {
     /// With --agent: run it on every node, with one primary. An --address follows the primary.
     #[arg(long)]
     pub(super) promotable: bool,
+    #[command(flatten)]
+    pub(super) files: Data,
     #[command(flatten)]
     pub(super) check: Check,
     #[command(flatten)]
@@ -223,12 +225,18 @@ impl Wish {
             || of_agents.any(|it| it.0 == name)
     }
 
+    /// Whether it has directories mirrored, or paths copied.
+    pub(super) fn moves_files(&self) -> bool {
+        !self.files.replicate.is_empty() || !self.files.copy.is_empty()
+    }
+
     fn contradiction(&self) -> Option<&'static str> {
         match (self.hetzner.is_some(), self.address.is_empty()) {
             (true, true) => Some("--hetzner needs an --address"),
             (false, false) if self.clone => Some(
                 "--clone cannot be used with --address, unless --hetzner routes that address to one of the nodes",
             ),
+            _ if !self.files.mirror_nodes.is_empty() && self.files.replicate.is_empty() => Some("--mirror-nodes needs --replicate"),
             _ if self.clone && self.device.is_some() => {
                 Some("--clone cannot be used with --device: only one node may mount it")
             }
@@ -243,12 +251,12 @@ impl Wish {
             ("server", self.server.is_some()),
             ("config", self.config.is_some()),
             ("data", self.data.is_some()),
-            ("from", self.from.is_some()),
+            ("from", self.from.is_some() && !self.moves_files()),
             ("without-standby", self.without_standby.is_some()),
             ("read-address", self.read_address.is_some()),
             ("cache", self.cache),
             ("drbd", self.drbd.is_some()),
-            ("flushes", self.flushes),
+            ("flushes", self.flushes && self.files.replicate.is_empty()),
             ("device", self.device.is_some()),
             ("directory", self.directory.is_some()),
             ("fstype", self.fstype.is_some()),
@@ -455,7 +463,7 @@ fn address(text: &str) -> Result<String, String> {
     }
 }
 
-fn absolute(text: &str) -> Result<String, String> {
+pub(super) fn absolute(text: &str) -> Result<String, String> {
     match text.starts_with('/') {
         true => Ok(text.to_owned()),
         false => {

@@ -112,6 +112,13 @@ impl Cluster {
 
     /// Installs the first package, and makes a cluster.
     pub(super) fn set_up(&self) -> Result {
+        self.install()?;
+        self.found("pair")?;
+        self.join(&self.nodes[1], "")
+    }
+
+    /// Installs the first package on both nodes.
+    pub(super) fn install(&self) -> Result {
         let package = self.debs.old.as_ref().unwrap_or(&self.debs.new);
         self.on_both(|node| {
             node.serves_its_name()?;
@@ -120,9 +127,8 @@ impl Cluster {
                 node.ask("systemctl disable sbd")?;
             }
             node.install(package)
-        })?;
-        self.found("pair")?;
-        self.join(&self.nodes[1], "")
+        })
+        .map(drop)
     }
 
     /// Makes a cluster of alpha alone.

@@ -1,8 +1,11 @@
-//! Installs Debian 12 for the test machines, and builds the root file system for the test hosts that boot in Linux namespaces.
+//! Installs Debian for the test machines, and builds the root file system for the test hosts that boot in Linux namespaces.
 
 use super::{Result, folder};
 use std::path::{Path, PathBuf};
 use tests::debian::root;
+
+/// The code name of Debian 12.
+pub(super) const BOOKWORM: &str = "bookworm";
 
 /// The setup script that runs in every test machine's Debian; `add` installs packages. It disables the systemd units of services that only the
 /// cluster should start.
@@ -29,7 +32,7 @@ systemctl disable pcsd pcsd-ruby redis-server
 pub(super) fn root_of_hosts() -> Result<PathBuf> {
     let dir = folder().join("hosts");
     let root = dir.join("root");
-    keep(&dir, FOR_HOSTS, || install(&root, &[], FOR_HOSTS))?;
+    keep(&dir, FOR_HOSTS, || install(&root, BOOKWORM, &[], FOR_HOSTS))?;
     Ok(root)
 }
 
@@ -38,12 +41,12 @@ pub(super) fn keep(dir: &Path, recipe: &str, make: impl FnOnce() -> Result) -> R
     root::keep(dir, &format!("{COMMON_SETUP_SCRIPT}{recipe}"), make)
 }
 
-/// Installs Debian 12 into the directory `root`, and adds `files` to it. Then runs the common setup script and `script` inside that system. The
+/// Installs a release of Debian into the directory `root`, and adds `files` to it. Then runs the common setup script and `script` inside that system. The
 /// scripts can call the shell function `add` to install packages.
-pub(super) fn install(root: &Path, files: &[(String, String)], script: &str) -> Result {
+pub(super) fn install(root: &Path, release: &str, files: &[(String, String)], script: &str) -> Result {
     root::install(
         root,
-        "bookworm",
+        release,
         files,
         &format!("{COMMON_SETUP_SCRIPT}{script}"),
     )

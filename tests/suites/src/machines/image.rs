@@ -1,4 +1,4 @@
-//! The disk from which the guests in qemu boot: Debian 12 with servers and agents, but without Systole. It is kept for the next run.
+//! The disk from which the guests in qemu boot: Debian with servers and agents, but without Systole. It is kept for the next run.
 
 use super::{
     Result, debian, folder,
@@ -17,6 +17,8 @@ const BRIEF: Duration = Duration::from_secs(10 * 60);
 /// What an image has, and the disks that its guests share.
 pub(super) struct Recipe {
     folder: &'static str,
+    /// The code name of Debian's release.
+    release: &'static str,
     /// Runs in the new root.
     install: &'static str,
     /// The serial numbers of the disks that all machines share.
@@ -28,6 +30,7 @@ pub(super) struct Recipe {
 
 pub(super) const SERVERS: Recipe = Recipe {
     folder: "image",
+    release: debian::BOOKWORM,
     install: "\
 add linux-image-amd64 zstd udev kmod openssh-server ipvsadm drbd-utils dovecot-lmtpd dovecot-pop3d sbd sg3-utils open-iscsi \
   targetcli-fb nftables
@@ -43,9 +46,10 @@ rm -f /var/lib/apt/lists/*_*
 /// The users of the lock manager. The only repository has Debian's Pacemaker and dlm_controld, whose libraries are already installed.
 pub(super) const LOCK_USERS: Recipe = Recipe {
     folder: "image-locks",
+    release: debian::BOOKWORM,
     install: "\
 old='corosync pacemaker pacemaker-cli-utils pacemaker-common dlm-controld'
-add linux-image-amd64 zstd udev kmod openssh-server nftables gfs2-utils lvm2-lockd ocfs2-tools apt-utils $old
+add linux-image-amd64 zstd udev kmod openssh-server nftables wireguard-tools gfs2-utils lvm2-lockd ocfs2-tools apt-utils $old
 dpkg --purge --force-depends $old
 mkdir /srv/packages
 cd /srv/packages
@@ -59,6 +63,31 @@ systemctl disable lvmlockd lvmlocks lvm2-monitor blk-availability o2cb ocfs2
     shared_disks: ["gfs2", "lvm", "ocfs2"],
     shared_bytes: 256 << 20,
     keeps_connection: true,
+};
+
+/// Applications that keep files, as their packages install them.
+pub(super) const APPLICATIONS: Recipe = Recipe {
+    folder: "image-applications",
+    release: debian::BOOKWORM,
+    install: "\
+add linux-image-amd64 zstd udev kmod openssh-server nftables drbd-utils wireguard-tools lvm2 rsync e2fsprogs openssl acl attr fio \
+  mariadb-server mariadb-backup php-fpm php-mysql php-cli wordpress dovecot-lmtpd dovecot-pop3d dnsmasq busybox cups cups-client pdns-server pdns-backend-sqlite3 sqlite3
+systemctl enable systemd-networkd systemd-networkd-wait-online
+systemctl disable mariadb dovecot dnsmasq cups pdns lvm2-monitor blk-availability $(cd /lib/systemd/system; echo php*-fpm.service)
+# On an emulated processor, these would add seconds to every reload of systemd.
+find /lib/systemd/system-generators -type f ! -name '*fstab*' ! -name '*debug*' -delete
+rm -f /var/lib/apt/lists/*_*
+",
+    shared_disks: ["shared1", "shared2", "shared3"],
+    shared_bytes: 1 << 20,
+    keeps_connection: true,
+};
+
+/// The same on Debian 13.
+pub(super) const APPLICATIONS_13: Recipe = Recipe {
+    folder: "image-applications-13",
+    release: "trixie",
+    ..APPLICATIONS
 };
 
 /// What is written before the packages are installed.
@@ -111,7 +140,7 @@ impl Image {
 
     fn make(&self) -> Result {
         let root = self.dir.join("root");
-        debian::install(&root, &files(), self.recipe.install)?;
+        debian::install(&root, self.recipe.release, &files(), self.recipe.install)?;
         let mut keygen = tied("ssh-keygen");
         keygen.args(["-t", "ed25519", "-N", "", "-f"]);
         output(keygen.arg(self.key()), BRIEF)?;
@@ -121,21 +150,28 @@ impl Image {
         fs::copy(root.join("initrd.img"), self.initrd())?;
         let mut pack = tied("mke2fs");
         pack.args(["-q", "-t", "ext4", "-d"]).arg(&root);
-        announced(pack.arg(self.disk()).arg("3G"), "make the disk", BRIEF)?;
+        announced(pack.arg(self.disk()).arg("5G"), "make the disk", BRIEF)?;
         Ok(fs::remove_dir_all(root)?)
     }
 }
 
 /// qemu can boot the bare kernel, which saves the emulated processor from unpacking it at every boot.
 fn unpack_kernel(packed: &Path, bare: &Path) -> Result {
-    const XZ: &[u8] = b"\xfd7zXZ\0";
-    let (bytes, stream) = (fs::read(packed)?, bare.with_extension("xz"));
-    let start = bytes.windows(XZ.len()).position(|bytes| bytes == XZ);
-    fs::write(
-        &stream,
-        &bytes[start.ok_or("the kernel is not packed with xz")?..],
-    )?;
-    output(tied("unxz").arg("--single-stream").arg(stream), BRIEF).map(drop)
+    /// How a stream begins, and the command that unpacks it. Debian 12 uses the first, and Debian 13 the second.
+    const PACKERS: [(&[u8], &str); 2] = [
+        (b"\xfd7zXZ\0\0", "xz --decompress --single-stream"),
+        (b"\x28\xb5\x2f\xfd", "zstd --decompress"),
+    ];
+    let (bytes, stream) = (fs::read(packed)?, bare.with_extension("packed"));
+    let found = PACKERS.iter().filter_map(|(magic, command)| {
+        let start = bytes.windows(magic.len()).position(|bytes| bytes == *magic);
+        Some((start?, command))
+    });
+    let (start, command) = found.min().ok_or("the kernel is packed with neither xz nor zstd")?;
+    fs::write(&stream, &bytes[start..])?;
+    // zstd complains of the bytes that follow its stream.
+    let script = format!("{command} <\"$0\" >\"$1\"; test -s \"$1\"");
+    output(tied("sh").args(["-c", &script]).args([&stream, bare]), BRIEF).map(drop)
 }
 
 /// A guest gets its name from the kernel's command line, and its address by that name.

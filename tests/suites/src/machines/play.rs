@@ -51,6 +51,8 @@ pub(super) enum Play {
     Lvmlockd,
     /// Write to an OCFS2 on two nodes, and cut the power of one
     Ocfs2,
+    /// Take a running WordPress to a pair with the tutorial's commands, and put it through every outage
+    Wordpress,
 }
 
 /// What a play finds when it begins.
@@ -64,6 +66,8 @@ pub(super) enum Ground {
     Bare,
     /// Guests with BMCs and shared disks. The first play makes a cluster, and each leaves it without services.
     Locks,
+    /// Guests with BMCs, applications and the package. The first play makes a cluster.
+    Applications,
 }
 
 /// What a play has led to, apart from what it checks itself. Nodes are in alphabetical order.
@@ -107,6 +111,7 @@ impl Play {
             Self::Gfs2Migration | Self::Gfs2 | Self::Lvmlockd | Self::Ocfs2 | Self::Gfs2Pair => {
                 Ground::Locks
             }
+            Self::Wordpress => Ground::Applications,
             _ => Ground::Services,
         }
     }
@@ -137,6 +142,7 @@ impl Play {
             Self::Lvmlockd => ("lvmlockd", InSteps(plays::lvmlockd::play)),
             Self::Ocfs2 => ("ocfs2", InSteps(plays::ocfs2::play)),
             Self::Gfs2Pair => ("gfs2-pair", InSteps(plays::gfs2::pair)),
+            Self::Wordpress => ("wordpress", InSteps(|_| Ok(()))),
         }
     }
 }

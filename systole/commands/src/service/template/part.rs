@@ -16,25 +16,25 @@ use std::collections::BTreeMap;
 const TIMEOUT_S: u64 = 100;
 
 /// A primitive in the making.
-pub(super) struct Part {
+pub(in crate::service) struct Part {
     /// The end of its id.
-    pub(super) role: String,
-    pub(super) agent: String,
-    pub(super) parameters: BTreeMap<String, String>,
+    pub(in crate::service) role: String,
+    pub(in crate::service) agent: String,
+    pub(in crate::service) parameters: BTreeMap<String, String>,
     /// The meta attributes of this part alone.
-    pub(super) meta: Vec<(&'static str, String)>,
+    pub(in crate::service) meta: Vec<(&'static str, String)>,
     /// In a promotable clone, how often a standby is checked, and how often the primary.
-    pub(super) intervals: [String; 2],
+    pub(in crate::service) intervals: [String; 2],
     /// How often it is checked otherwise.
-    pub(super) interval: String,
+    pub(in crate::service) interval: String,
     /// The timeout of a notification, unless it is the one that the agent recommends.
-    pub(super) notify_timeout_s: Option<u64>,
+    pub(in crate::service) notify_timeout_s: Option<u64>,
     /// No operation gets less time than this, whatever the agent recommends.
-    pub(super) least_timeout_s: u64,
+    pub(in crate::service) least_timeout_s: u64,
 }
 
 impl Part {
-    pub(super) fn new(role: &str, agent: &str) -> Self {
+    pub(in crate::service) fn new(role: &str, agent: &str) -> Self {
         Self {
             role: role.to_owned(),
             agent: agent.to_owned(),
@@ -77,11 +77,11 @@ impl Part {
         )
     }
 
-    pub(super) fn with(self, name: &str, value: &str) -> Self {
+    pub(in crate::service) fn with(self, name: &str, value: &str) -> Self {
         self.with_any(name, Some(value))
     }
 
-    pub(super) fn with_any(mut self, name: &str, value: Option<&str>) -> Self {
+    pub(in crate::service) fn with_any(mut self, name: &str, value: Option<&str>) -> Self {
         self.parameters
             .extend(value.map(|value| (name.to_owned(), value.to_owned())));
         self
@@ -93,7 +93,7 @@ impl Part {
     }
 
     /// The primitive, with the timeouts that its agent recommends.
-    pub(super) fn primitive(&self, id: &str, is_promotable: bool) -> Element {
+    pub(in crate::service) fn primitive(&self, id: &str, is_promotable: bool) -> Element {
         let actions = actions(&self.agent);
         let operation = |name: &str, interval: &str| {
             let advised = actions.iter().filter(|action| action.name == name);
