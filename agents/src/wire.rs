@@ -13,7 +13,7 @@ use std::{
 use transport::members::Member;
 
 /// The UDP port of every node.
-pub const PORT: u16 = 5564;
+pub const PORT: u16 = 5565;
 /// The name of the network interface.
 pub const INTERFACE: &str = "systole0";
 /// The node attribute with the public key.

@@ -161,7 +161,8 @@ impl Instance<'_> {
             return Ok(());
         }
         if common_bytes >= seen.bytes + (1 << 20) {
-            return self.drbd.order(&["resize"]);
+            // The file system has nothing in the new part. A copy of that part would only keep the standby from taking over.
+            return self.drbd.order(&["--", "--assume-clean", "resize"]);
         }
         if self.state.grown_to_bytes != seen.bytes {
             run(&["resize2fs", &self.drbd.device()], 40)?;

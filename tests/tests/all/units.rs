@@ -4,6 +4,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // nothing here but tests
 
+mod copied_files;
 mod daemons;
 mod guards;
 mod nfs;

@@ -151,16 +151,21 @@ impl Cluster {
         self.is_founded.load(Ordering::Relaxed)
     }
 
-    /// Adds fencing by the BMCs, and a web server.
-    pub(super) fn add_bmcs_and_web(&self) -> Result {
+    /// Adds fencing by the BMCs.
+    pub(super) fn add_bmcs(&self) -> Result {
         let alpha = self.alpha();
         // The BMCs' addresses are found through the guests' own IPMI driver.
         let (user, password) = (bmc::USER, bmc::PASSWORD);
         alpha.types(&format!(
             "echo {password} | systole fence setup ipmi -o username={user} -o cipher=3"
         ))?;
-        alpha.types("systole fence check")?;
-        let address = web::ADDRESS;
+        alpha.types("systole fence check")
+    }
+
+    /// Adds fencing by the BMCs, and a web server.
+    pub(super) fn add_bmcs_and_web(&self) -> Result {
+        self.add_bmcs()?;
+        let (alpha, address) = (self.alpha(), web::ADDRESS);
         alpha.types(&format!(
             "systole service add web --address {address} --unit nginx --yes"
         ))?;

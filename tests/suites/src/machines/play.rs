@@ -53,6 +53,8 @@ pub(super) enum Play {
     Ocfs2,
     /// Take a running WordPress to a pair with the tutorial's commands, and put it through every outage
     Wordpress,
+    /// Mirror the files of four applications with the commands that the status prints, and cut the power
+    Applications,
 }
 
 /// What a play finds when it begins.
@@ -66,7 +68,7 @@ pub(super) enum Ground {
     Bare,
     /// Guests with BMCs and shared disks. The first play makes a cluster, and each leaves it without services.
     Locks,
-    /// Guests with BMCs, applications and the package. The first play makes a cluster.
+    /// Guests with BMCs, applications and the package. The play makes a cluster.
     Applications,
 }
 
@@ -111,7 +113,7 @@ impl Play {
             Self::Gfs2Migration | Self::Gfs2 | Self::Lvmlockd | Self::Ocfs2 | Self::Gfs2Pair => {
                 Ground::Locks
             }
-            Self::Wordpress => Ground::Applications,
+            Self::Wordpress | Self::Applications => Ground::Applications,
             _ => Ground::Services,
         }
     }
@@ -142,7 +144,8 @@ impl Play {
             Self::Lvmlockd => ("lvmlockd", InSteps(plays::lvmlockd::play)),
             Self::Ocfs2 => ("ocfs2", InSteps(plays::ocfs2::play)),
             Self::Gfs2Pair => ("gfs2-pair", InSteps(plays::gfs2::pair)),
-            Self::Wordpress => ("wordpress", InSteps(|_| Ok(()))),
+            Self::Wordpress => ("wordpress", InSteps(plays::wordpress::play)),
+            Self::Applications => ("applications", InSteps(plays::applications::play)),
         }
     }
 }

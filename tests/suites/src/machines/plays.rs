@@ -1,10 +1,12 @@
 //! What is done to the cluster. Each play begins and ends with all services running.
 
+pub(super) mod applications;
 pub(super) mod gfs2;
 pub(super) mod gfs2_migration;
 pub(super) mod ipvs;
 pub(super) mod lvmlockd;
 pub(super) mod migration;
+mod mirrored;
 pub(super) mod ocfs2;
 pub(super) mod outages;
 pub(super) mod pcs;
@@ -13,6 +15,7 @@ pub(super) mod sbd;
 pub(super) mod scsi;
 pub(super) mod upgrade;
 pub(super) mod watchdog;
+pub(super) mod wordpress;
 
 use super::{
     Result,

@@ -1,4 +1,4 @@
-//! The cluster learns which files a unit reads, and does not move it to a node without them.
+//! The cluster learns which files a server reads and writes, and does not let them be left behind unnoticed.
 
 use super::Units;
 use tests::{Wait, executable, hosts::Hosts};
@@ -44,4 +44,37 @@ fn a_move_is_refused_until_the_next_node_has_what_the_server_reads() {
         .ends(0, &["Warning: web reads files on beta"]);
     hosts.on("gamma", "echo new >/usr/local/shop/cert1.pem");
     order("service move web gamma").ends(0, &["web runs on gamma"]);
+}
+
+/// It keeps a log open, and stores an upload under a temporary name whenever it is told to.
+const WRITER: &str = "#!/bin/sh\nexec 3>>/usr/local/shop/shop.log\necho started >&3\ncd /usr/local/shop\n\
+    while sleep 0.1; do if rm /run/upload 2>/dev/null; then echo picture >tmp/1; mv tmp/1 uploads/1.png; fi; done\n";
+
+#[test]
+#[ignore = "slow: boots three hosts"]
+fn what_a_unit_or_an_agent_writes_is_a_problem_until_it_follows_or_is_declared_local() {
+    let test = "the files that a server writes";
+    let Some(hosts) = executable(test).and_then(|program| Hosts::boot(test, &program, &[])) else {
+        return;
+    };
+    hosts.form_cluster("writes");
+    hosts.configure("");
+    let units = Units(hosts);
+    units.install("shop", "[Service]\nExecStart=/bin/sh /usr/local/writer\n");
+    units.everywhere(&format!("mkdir -p /usr/local/shop/tmp /usr/local/shop/uploads; cat >/usr/local/writer <<'END'\n{WRITER}END\nchmod +x /usr/local/writer"));
+    let hosts = &units.0;
+    let status = || hosts.sh("beta", "systole status").text;
+    for agent in ["systemd:shop", "ocf:heartbeat:anything binfile=/usr/local/writer"] {
+        hosts.on("alpha", &format!("systole service add shop --agent {agent} --yes --hold 0"));
+        assert!(!status().contains("LEAVE BEHIND"), "{}", status());
+        let is_named = || {
+            hosts.on("alpha", "touch /run/upload");
+            status().contains("systole service set shop --replicate /usr/local/shop --from alpha")
+        };
+        Wait::USUAL.until_or_show("the upload is named", is_named, status);
+        hosts.on("alpha", "systole service set shop --meta local-files=/usr/local/shop --yes --hold 0");
+        assert!(!status().contains("LEAVE BEHIND"), "{}", status());
+        hosts.sh("alpha", "systole service set shop --replicate /usr/local/shop --yes").ends(64, &["Choose two of alpha, beta, gamma"]);
+        hosts.on("alpha", "systole service remove shop --yes; rm -f /run/upload");
+    }
 }
