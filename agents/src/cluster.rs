@@ -13,8 +13,8 @@ use client::{
 };
 use proto::tasks::{Task, outcome, task};
 use protocol::{
-    record::RecordKind,
     copies::{self, Advice, Report, State},
+    record::RecordKind,
     request::Request,
 };
 use std::{
@@ -108,13 +108,21 @@ impl Cluster {
         self.source.live().map_err(|failure| failure.text)
     }
 
-    /// Has a task performed on some nodes, and returns the answers of those on which it has succeeded.
-    pub(crate) fn dispatch(&mut self, kind: task::Kind, nodes: &[String]) -> Result<Vec<String>, String> {
+    /// Has a task performed on some nodes, and returns the answer of each, or why it has failed there.
+    pub(crate) fn dispatch(
+        &mut self,
+        kind: task::Kind,
+        nodes: &[String],
+    ) -> Result<BTreeMap<String, Result<String, String>>, String> {
         let reply = self.daemon()?.dispatch(Task { kind: Some(kind) }, nodes);
-        let outcomes = reply.map_err(|error| error.to_string())?.outcomes.into_values();
-        let answers = outcomes.filter_map(|it| match it.kind? {
-            outcome::Kind::Done(answer) => Some(answer),
-            _ => None,
+        let outcomes = reply.map_err(|error| error.to_string())?.outcomes;
+        let answers = outcomes.into_iter().map(|(node, it)| match it.kind {
+            Some(outcome::Kind::Done(answer)) => (node, Ok(answer)),
+            Some(outcome::Kind::Failed(reason)) => (node, Err(reason)),
+            _ => (
+                node,
+                Err("its version of Systole does not know the task".to_owned()),
+            ),
         });
         Ok(answers.collect())
     }
@@ -172,11 +180,18 @@ impl Cluster {
     }
 
     pub(crate) fn is_being_removed(&self) -> bool {
+        self.removal().is_some()
+    }
+
+    /// The value of the meta attribute [`crate::REMOVAL`].
+    pub(crate) fn removal(&self) -> Option<&str> {
         let mut parts = self
             .clone_element()
             .into_iter()
             .flat_map(Element::descendants);
-        parts.any(|it| it.attr("name") == Some(crate::REMOVAL))
+        parts
+            .find(|it| it.attr("name") == Some(crate::REMOVAL))?
+            .attr("value")
     }
 
     /// The addresses that `systole service add` has given the service. A file has none that are up.

@@ -8,6 +8,7 @@ mod copy;
 mod merge;
 mod store;
 mod tree;
+mod words;
 
 pub use {
     copy::{Order, perform},
@@ -21,7 +22,13 @@ use crate::{
 };
 use copy::Copy;
 use ocf_runner::OcfCode;
-use std::path::{Component, Path};
+use std::{
+    fs,
+    path::{Component, Path},
+    sync::mpsc,
+    thread,
+    time::Instant,
+};
 
 /// The name of the agent.
 pub const AGENT: &str = "ocf:systole:files";
@@ -47,12 +54,21 @@ pub fn paths(value: &str) -> impl Iterator<Item = &str> {
 /// It is not absolute, or has a part of the host itself.
 pub fn movable(text: &str) -> Result<String, String> {
     let path = std::path::PathBuf::from_iter(Path::new(text).components());
-    let is_plain = path.components().all(|it| it != Component::ParentDir) && !text.contains(|c: char| c == ':' || c.is_control());
+    let is_plain = path.components().all(|it| it != Component::ParentDir)
+        && !text.contains(|c: char| c == ':' || c.is_control());
     if !path.is_absolute() || !is_plain {
-        return Err(format!("expected a path that begins with '/' and has no '..' or ':', not '{}'", text.escape_debug()));
+        return Err(format!(
+            "expected a path that begins with '/' and has no '..' or ':', not '{}'",
+            text.escape_debug()
+        ));
     }
-    match OF_HOST.split_whitespace().find(|it| path.starts_with(it) || Path::new(it).starts_with(&path)) {
-        Some(own) => Err(format!("{text} cannot follow a service, because every node needs its own {own}")),
+    match OF_HOST
+        .split_whitespace()
+        .find(|it| path.starts_with(it) || Path::new(it).starts_with(&path))
+    {
+        Some(own) => Err(format!(
+            "{text} cannot follow a service, because every node needs its own {own}"
+        )),
         None => Ok(path.display().to_string()),
     }
 }
@@ -60,25 +76,47 @@ pub fn movable(text: &str) -> Result<String, String> {
 /// Carries out one action.
 pub(crate) fn run(action: &str, call: &Call) -> Result<OcfCode, Failure> {
     let marker = call.scratch_dir.join(format!("files-{}.runs", call.id));
-    let copy = || Copy::open(call.clone());
+    let is_started = marker.exists();
     match action {
-        "monitor" | "stop" if !marker.exists() => return Ok(if action == "stop" { OcfCode::Success } else { OcfCode::NotRunning }),
+        "monitor" if !is_started => return Ok(OcfCode::NotRunning),
+        "stop" if !is_started => {}
         "start" => {
-            log(copy().and_then(|mut it| it.take_over()));
-            log(std::fs::create_dir_all(&call.scratch_dir).map_err(|error| error.to_string()));
+            work_briefly(call, Copy::take_over);
+            log(fs::create_dir_all(&call.scratch_dir).map_err(|error| error.to_string()));
             crate::scratch::write(&marker, &())?;
         }
-        "monitor" => log(copy().and_then(Copy::serve)),
+        "monitor" => work_briefly(call, Copy::serve),
         "stop" => {
             // The last change may be only a moment old.
-            log(copy().and_then(Copy::serve));
-            std::fs::remove_file(&marker).map_err(|error| format!("cannot delete {}: {error}", marker.display()))?;
+            work_briefly(call, Copy::serve);
+            fs::remove_file(&marker)
+                .map_err(|error| format!("cannot delete {}: {error}", marker.display()))?;
         }
         "reload-agent" => {}
-        "validate-all" => _ = copy::roots(call.parameter(PATHS)).map_err(|text| Failure::new(OcfCode::ErrConfigured, text))?,
-        _ => return Err(Failure::new(OcfCode::ErrUnimplemented, format!("there is no action '{action}'"))),
+        "validate-all" => {
+            _ = copy::roots(call.parameter(PATHS))
+                .map_err(|text| Failure::new(OcfCode::ErrConfigured, text))?
+        }
+        _ => {
+            return Err(Failure::new(
+                OcfCode::ErrUnimplemented,
+                format!("there is no action '{action}'"),
+            ));
+        }
     }
     Ok(OcfCode::Success)
+}
+
+/// Gives the work up after a third of the operation's time. A disk or a node that hangs must neither fail a stop nor hold up the service.
+fn work_briefly(call: &Call, work: fn(Copy) -> Result<(), String>) {
+    let ((sender, receiver), own) = (mpsc::channel(), call.clone());
+    let started =
+        thread::Builder::new().spawn(move || sender.send(Copy::open(own).and_then(work)).is_ok());
+    let limit = call
+        .after_percent(33)
+        .saturating_duration_since(Instant::now());
+    let result = started.ok().and_then(|_| receiver.recv_timeout(limit).ok());
+    log(result.unwrap_or_else(|| Err("the work on the files has not ended in time".to_owned())));
 }
 
 #[cfg(test)]
@@ -88,7 +126,15 @@ mod tests {
     #[test]
     fn the_files_of_a_host_and_the_folders_around_them_stay_where_they_are() {
         assert_eq!(movable("/etc//nginx/").unwrap(), "/etc/nginx");
-        for path in ["/", "/etc", "/var/lib", "/etc/systole/node.key", "/srv/../etc", "nginx", "/srv/a:b"] {
+        for path in [
+            "/",
+            "/etc",
+            "/var/lib",
+            "/etc/systole/node.key",
+            "/srv/../etc",
+            "nginx",
+            "/srv/a:b",
+        ] {
             assert!(movable(path).is_err(), "{path}");
         }
     }

@@ -43,6 +43,8 @@ const MOST_CLOSED: usize = 200;
 /// A written file is held for this long before its name is read, because many programs write under one name and then rename the file.
 const RENAMED_WITHIN_MS: u64 = 3_000;
 const MOST_HELD: usize = 64;
+/// How many of the written files in one folder are kept.
+const MOST_IN_FOLDER: usize = 8;
 /// How many entries of a folder are searched for the versions of a file.
 const MOST_ENTRIES: usize = 1_000;
 /// The types of the file systems that belong to one node. What is on any other is the same everywhere, or is no file.
@@ -73,15 +75,27 @@ pub(crate) enum Moment {
 /// Begins a watch if one is due, and returns once no file can be missed. This executable calls [`watch`] when it gets `arguments`.
 ///
 /// The instances of a clone do not move, and may rightly have files of their own.
-pub(crate) fn begin(call: &Call, moment: Moment, groups: Vec<String>, arguments: &[impl AsRef<OsStr>]) {
-    let known: Option<Learned> = scratch::read::<Option<_>>(&file(call)).filter(|_| moment == Moment::Monitor);
-    let is_fresh = known.as_ref().is_some_and(|it| now_ms() < it.began_ms + EVERY_MS);
+pub(crate) fn begin(
+    call: &Call,
+    moment: Moment,
+    groups: Vec<String>,
+    arguments: &[impl AsRef<OsStr>],
+) {
+    let known: Option<Learned> =
+        scratch::read::<Option<_>>(&file(call)).filter(|_| moment == Moment::Monitor);
+    let is_fresh = known
+        .as_ref()
+        .is_some_and(|it| now_ms() < it.began_ms + EVERY_MS);
     if is_fresh || call.id.is_empty() || call.meta("clone").is_some() {
         return;
     }
     let learned = Learned {
         began_ms: now_ms(),
-        opens_ms: if moment == Moment::Start { AROUND_START_MS } else { SAMPLE_MS },
+        opens_ms: if moment == Moment::Start {
+            AROUND_START_MS
+        } else {
+            SAMPLE_MS
+        },
         groups,
         ..known.unwrap_or_default()
     };
@@ -91,9 +105,17 @@ pub(crate) fn begin(call: &Call, moment: Moment, groups: Vec<String>, arguments:
         let mut command = Command::new("/proc/self/exe");
         command.args(arguments).process_group(0);
         // With the mark, it would be taken for a part of this operation.
-        command.env_remove(process::MARK_VARIABLE).stdin(Stdio::null());
-        let child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
-        child.stdout.map_or(Ok(0), |mut it| it.read(&mut [0])).map(drop)
+        command
+            .env_remove(process::MARK_VARIABLE)
+            .stdin(Stdio::null());
+        let child = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()?;
+        child
+            .stdout
+            .map_or(Ok(0), |mut it| it.read(&mut [0]))
+            .map(drop)
     };
     start().unwrap_or_else(|error| eprintln!("cannot learn which files the server uses: {error}"));
 }
@@ -110,23 +132,39 @@ pub(crate) fn of_control_group(call: &Call, word: &str, folder: &str) -> Result<
             return watch(call, || has_members() || now_ms() < began_ms + SAMPLE_MS);
         }
     };
-    begin(call, moment, vec![name], &["agent", "learn", "watch", folder]);
+    begin(
+        call,
+        moment,
+        vec![name],
+        &["agent", "learn", "watch", folder],
+    );
     Ok(())
 }
 
 /// Is the watch. It writes one byte once it listens.
 pub(crate) fn watch(call: &Call, is_running: impl Fn() -> bool) -> Result<(), String> {
-    let flags = EventFFlags::O_RDONLY | EventFFlags::O_NONBLOCK | EventFFlags::O_LARGEFILE | EventFFlags::O_CLOEXEC;
-    let events = Fanotify::init(InitFlags::FAN_CLASS_NOTIF | InitFlags::FAN_CLOEXEC | InitFlags::FAN_NONBLOCK, flags);
+    let flags = EventFFlags::O_RDONLY
+        | EventFFlags::O_NONBLOCK
+        | EventFFlags::O_LARGEFILE
+        | EventFFlags::O_CLOEXEC;
+    let events = Fanotify::init(
+        InitFlags::FAN_CLASS_NOTIF | InitFlags::FAN_CLOEXEC | InitFlags::FAN_NONBLOCK,
+        flags,
+    );
     let mounts = host::mounts::all().into_iter();
-    let local = mounts.filter(|it| LOCAL_TYPES.contains(&&*it.kind) && !it.source.starts_with(ocf_runner::DRBD_DEVICES));
+    let local = mounts.filter(|it| {
+        LOCAL_TYPES.contains(&&*it.kind) && !it.source.starts_with(ocf_runner::DRBD_DEVICES)
+    });
     let mut watch = Watch {
         events: events.map_err(|error| format!("cannot use fanotify: {error}"))?,
         folders: local.map(|it| it.folder).collect(),
         learned: scratch::read(&file(call)),
         held: VecDeque::new(),
     };
-    watch.mark(MarkFlags::FAN_MARK_ADD, MaskFlags::FAN_OPEN | MaskFlags::FAN_CLOSE_WRITE);
+    watch.mark(
+        MarkFlags::FAN_MARK_ADD,
+        MaskFlags::FAN_OPEN | MaskFlags::FAN_CLOSE_WRITE,
+    );
     // A process that ends quickly can be looked up only if this one comes first.
     let _ = rustix::process::setpriority_process(None, -10);
     rustix::io::write(io::stdout(), b"\n").map_err(|error| error.to_string())?;
@@ -142,7 +180,9 @@ pub(crate) fn watch(call: &Call, is_running: impl Fn() -> bool) -> Result<(), St
             watch.mark(MarkFlags::FAN_MARK_REMOVE, MaskFlags::FAN_OPEN);
         }
         // A database keeps its files open. It is looked at when the watch begins, and when a start is over.
-        if published.is_none() || hears_opens && now_ms() + LOOK_EVERY_MS >= began_ms + watch.learned.opens_ms {
+        if published.is_none()
+            || hears_opens && now_ms() + LOOK_EVERY_MS >= began_ms + watch.learned.opens_ms
+        {
             watch.learned.add_open_files();
         }
         if published.as_ref() != Some(&watch.learned) && watch.learned.publish(call).is_ok() {
@@ -166,7 +206,12 @@ impl Watch {
     fn mark(&self, verb: MarkFlags, mask: MaskFlags) {
         for folder in &self.folders {
             // The other file systems are still worth watching.
-            let _ = self.events.mark(verb | MarkFlags::FAN_MARK_FILESYSTEM, mask, AT_FDCWD, Some(folder));
+            let _ = self.events.mark(
+                verb | MarkFlags::FAN_MARK_FILESYSTEM,
+                mask,
+                AT_FDCWD,
+                Some(folder),
+            );
         }
     }
 
@@ -175,7 +220,10 @@ impl Watch {
         let (look_ms, mut closed) = (now_ms() + LOOK_EVERY_MS, 0);
         while let Some(left_ms) = look_ms.checked_sub(now_ms()) {
             let limit = Timespec::try_from(Duration::from_millis(left_ms + 1));
-            let _ = poll(&mut [PollFd::new(&self.events, PollFlags::IN)], limit.ok().as_ref());
+            let _ = poll(
+                &mut [PollFd::new(&self.events, PollFlags::IN)],
+                limit.ok().as_ref(),
+            );
             for event in self.events.read_events().unwrap_or_default() {
                 let is_closed = event.mask().contains(MaskFlags::FAN_CLOSE_WRITE);
                 closed += usize::from(is_closed);
@@ -188,19 +236,28 @@ impl Watch {
         if closed >= MOST_CLOSED {
             self.mark(MarkFlags::FAN_MARK_ADD, MaskFlags::FAN_CLOSE_WRITE);
         }
-        while let Some((_, event)) = self.held.pop_front_if(|(at_ms, _)| now_ms() >= *at_ms + RENAMED_WITHIN_MS) {
-            self.learned.add_written(link_to(&event).and_then(|it| name_behind(&it)));
+        while let Some((_, event)) = self
+            .held
+            .pop_front_if(|(at_ms, _)| now_ms() >= *at_ms + RENAMED_WITHIN_MS)
+        {
+            self.learned
+                .add_written(link_to(&event).and_then(|it| name_behind(&it)));
         }
     }
 
     fn note(&mut self, event: FanotifyEvent) {
-        let Some(link) = link_to(&event).filter(|_| self.learned.has(&Entry::of(event.pid()))) else {
+        let Some(link) = link_to(&event).filter(|_| self.learned.has(&Entry::of(event.pid())))
+        else {
             return;
         };
         // A busy server uses the same files again and again.
-        let ignore = MarkFlags::FAN_MARK_ADD | MarkFlags::FAN_MARK_IGNORED_MASK | MarkFlags::FAN_MARK_IGNORED_SURV_MODIFY;
+        let ignore = MarkFlags::FAN_MARK_ADD
+            | MarkFlags::FAN_MARK_IGNORED_MASK
+            | MarkFlags::FAN_MARK_IGNORED_SURV_MODIFY;
         if event.mask().contains(MaskFlags::FAN_OPEN) {
-            let _ = self.events.mark(ignore, MaskFlags::FAN_OPEN, AT_FDCWD, Some(&link));
+            let _ = self
+                .events
+                .mark(ignore, MaskFlags::FAN_OPEN, AT_FDCWD, Some(&link));
             self.learned.add_read(name_behind(&link));
         }
         if event.mask().contains(MaskFlags::FAN_CLOSE_WRITE) && self.held.len() < MOST_HELD {
@@ -215,24 +272,45 @@ fn link_to(event: &FanotifyEvent) -> Option<PathBuf> {
 
 /// Returns the present name of an open file, unless the file has been deleted.
 fn name_behind(link: &Path) -> Option<String> {
-    link.metadata().ok().filter(|it| it.is_file() && it.nlink() > 0)?;
-    fs::read_link(link).ok()?.into_os_string().into_string().ok()
+    link.metadata()
+        .ok()
+        .filter(|it| it.is_file() && it.nlink() > 0)?;
+    fs::read_link(link)
+        .ok()?
+        .into_os_string()
+        .into_string()
+        .ok()
 }
 
 impl Learned {
     fn has(&self, process: &Entry) -> bool {
         let groups = process.text("cgroup").unwrap_or_default();
-        groups.split(['/', '\n']).any(|name| self.groups.iter().any(|it| it == name))
+        groups
+            .split(['/', '\n'])
+            .any(|name| self.groups.iter().any(|it| it == name))
     }
 
     fn add_open_files(&mut self) {
         let local = Vec::from_iter(host::mounts::all());
-        let is_local = |file: &String| local.iter().rfind(|it| Path::new(file).starts_with(&it.folder)).is_some_and(|it| LOCAL_TYPES.contains(&&*it.kind));
+        let is_local = |file: &String| {
+            local
+                .iter()
+                .rfind(|it| Path::new(file).starts_with(&it.folder))
+                .is_some_and(|it| LOCAL_TYPES.contains(&&*it.kind))
+        };
         for process in Vec::from_iter(proc::all().filter(|it| self.has(it))) {
-            let links = fs::read_dir(format!("{}/{}/fd", proc::ROOT, process.pid())).into_iter().flatten().flatten();
+            let links = fs::read_dir(format!("{}/{}/fd", proc::ROOT, process.pid()))
+                .into_iter()
+                .flatten()
+                .flatten();
             // The link of a file that is open for writing has that permission.
-            for link in links.take(MOST_ENTRIES).filter(|it| it.metadata().is_ok_and(|it| it.mode() & 0o200 != 0)) {
-                let name = fs::read_link(link.path()).ok().and_then(|it| it.into_os_string().into_string().ok());
+            for link in links
+                .take(MOST_ENTRIES)
+                .filter(|it| it.metadata().is_ok_and(|it| it.mode() & 0o200 != 0))
+            {
+                let name = fs::read_link(link.path())
+                    .ok()
+                    .and_then(|it| it.into_os_string().into_string().ok());
                 self.add_written(name.filter(is_local));
             }
         }
@@ -242,7 +320,9 @@ impl Learned {
         let known = self.read.clone();
         let kinds = BTreeSet::from_iter(known.iter().map(|it| reads::without_numbers(it)));
         let folders = BTreeSet::from_iter(kinds.iter().map(|(folder, _)| folder));
-        let entries = folders.into_iter().flat_map(|it| fs::read_dir(it).into_iter().flatten().take(MOST_ENTRIES));
+        let entries = folders
+            .into_iter()
+            .flat_map(|it| fs::read_dir(it).into_iter().flatten().take(MOST_ENTRIES));
         let names = entries.filter_map(|it| it.ok()?.path().into_os_string().into_string().ok());
         for name in names.filter(|it| kinds.contains(&reads::without_numbers(it))) {
             self.add_read(Some(name));
@@ -251,21 +331,37 @@ impl Learned {
 
     fn add_read(&mut self, file: Option<String>) {
         let has_room = self.read.len() < reads::MOST_FILES;
-        self.read.extend(file.filter(|it| has_room && reads::is_compared(it)));
+        self.read
+            .extend(file.filter(|it| has_room && reads::is_compared(it)));
     }
 
-    /// One file stands for its folder. An empty file has nothing to lose.
+    /// A few files stand for their folder. An empty file has nothing to lose.
     fn add_written(&mut self, file: Option<String>) {
-        let is_new = |file: &String| self.written.iter().all(|it| Path::new(it).parent() != Path::new(file).parent());
-        let has_content = |file: &String| fs::symlink_metadata(file).is_ok_and(|it| it.is_file() && it.len() > 0);
-        let new = file.filter(|it| self.written.len() < reads::MOST_FILES && reads::is_state(it) && is_new(it) && has_content(it));
+        let is_new = |file: &String| {
+            let beside = self
+                .written
+                .iter()
+                .filter(|it| Path::new(it).parent() == Path::new(file).parent());
+            beside.count() < MOST_IN_FOLDER
+        };
+        let has_content =
+            |file: &String| fs::symlink_metadata(file).is_ok_and(|it| it.is_file() && it.len() > 0);
+        let new = file.filter(|it| {
+            self.written.len() < reads::MOST_FILES
+                && reads::is_state(it)
+                && is_new(it)
+                && has_content(it)
+        });
         self.written.extend(new);
     }
 
     fn publish(&self, call: &Call) -> Result<(), String> {
         scratch::write(&file(call), self)?;
         let mut cluster = Cluster::connect(call)?;
-        for (start, files) in [(reads::ATTRIBUTE, &self.read), (reads::WRITTEN, &self.written)] {
+        for (start, files) in [
+            (reads::ATTRIBUTE, &self.read),
+            (reads::WRITTEN, &self.written),
+        ] {
             let value = (!files.is_empty()).then(|| reads::to_value(files));
             cluster.set_private(&format!("{PRIVATE}{start}{}", call.id), value.as_deref())?;
         }
@@ -274,5 +370,6 @@ impl Learned {
 }
 
 fn file(call: &Call) -> PathBuf {
-    call.scratch_dir.join(format!("files-of-{}.learned", call.id))
+    call.scratch_dir
+        .join(format!("files-of-{}.learned", call.id))
 }

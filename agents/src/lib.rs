@@ -43,7 +43,7 @@ use call::{Call, Failure};
 use ocf_runner::OcfCode;
 use std::{ffi::OsString, process::ExitCode};
 
-/// The meta attribute of a clone whose stopped copies are to be left to their owner at their next probe.
+/// The meta attribute of a clone whose stopped copies are to be left to their owner at their next probe. Its value is the time of that order.
 pub const REMOVAL: &str = "systole-removal";
 
 /// The program.
@@ -60,7 +60,8 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         ["check", action] => check::run(action, &call),
         ["files", action] => files::run(action, &call),
         ["learn", moment, folder] => learning::of_control_group(&call, moment, folder)
-.map(|()| OcfCode::Success).map_err(Failure::from),
+            .map(|()| OcfCode::Success)
+            .map_err(Failure::from),
         ["mirror", action] => mirror::run(action, &call),
         ["job", action] => job::run(action, &call),
         ["notify", action] => notify::run(action, &call),

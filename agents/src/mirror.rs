@@ -7,6 +7,7 @@ mod directory;
 mod drbd;
 mod first_copy;
 mod instance;
+mod release;
 mod report;
 mod rules;
 mod settings;
@@ -15,6 +16,7 @@ mod upkeep;
 mod volume;
 
 pub use {
+    release::RELEASED,
     report::has_data,
     rules::{first_node, first_record},
     settings::{DEVICE, DIRECTORY, FLUSHES, MOST_MIRRORS, NODES, NUMBER, SIZE, size},

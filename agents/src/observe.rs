@@ -58,6 +58,9 @@ fn explained(report: Report, cluster: &Cluster) -> Report {
 }
 
 /// Returns the value of each field `name:value` among these words.
-pub(crate) fn fields<'t>(words: impl Iterator<Item = &'t str>, name: &str) -> impl Iterator<Item = &'t str> {
+pub(crate) fn fields<'t>(
+    words: impl Iterator<Item = &'t str>,
+    name: &str,
+) -> impl Iterator<Item = &'t str> {
     words.filter_map(move |word| word.strip_prefix(name)?.strip_prefix(':'))
 }

@@ -141,10 +141,12 @@ pub(crate) fn output(command: &mut Command, until: Instant) -> Result<String, Mi
 /// Runs the program that the first word names. The error names it too.
 pub(crate) fn run(words: &[&str], limit_s: u64) -> Result<String, String> {
     let (program, arguments) = words.split_first().ok_or("there is no program")?;
-    output(Command::new(program).args(arguments), in_seconds(limit_s)).map_err(|mishap| match *program {
-        // The programs of a script name themselves.
-        "sh" => mishap.into(),
-        _ => format!("{program}: {}", String::from(mishap)),
+    output(Command::new(program).args(arguments), in_seconds(limit_s)).map_err(|mishap| {
+        match *program {
+            // The programs of a script name themselves.
+            "sh" => mishap.into(),
+            _ => format!("{program}: {}", String::from(mishap)),
+        }
     })
 }
 

@@ -40,9 +40,12 @@ fn any(list: &str, fits: impl Fn(&str) -> bool) -> bool {
 fn is_own(file: &str) -> bool {
     let path = Path::new(file);
     let folders = Vec::from_iter(path.parent().into_iter().flat_map(Path::iter));
-    let is_foreign = any(FOREIGN_FOLDERS, |it| path.starts_with(it)) && !path.starts_with(LOCAL_FOLDER);
-    let is_passing = any(PASSING_FOLDERS, |it| folders.contains(&it.as_ref())) || any(PASSING_ENDINGS, |it| file.ends_with(it));
-    let is_of_host = any(OF_HOST, |it| file.strip_prefix("/etc/") == Some(it)) || any(GENERATED, |it| file.contains(it));
+    let is_foreign =
+        any(FOREIGN_FOLDERS, |it| path.starts_with(it)) && !path.starts_with(LOCAL_FOLDER);
+    let is_passing = any(PASSING_FOLDERS, |it| folders.contains(&it.as_ref()))
+        || any(PASSING_ENDINGS, |it| file.ends_with(it));
+    let is_of_host = any(OF_HOST, |it| file.strip_prefix("/etc/") == Some(it))
+        || any(GENERATED, |it| file.contains(it));
     // Anybody who can name a file could otherwise write to an administrator's terminal.
     let is_plain = path.is_absolute() && !file.contains(char::is_control);
     is_plain && !is_foreign && !is_passing && !is_of_host
@@ -64,10 +67,19 @@ pub fn is_state(file: &str) -> bool {
 #[must_use]
 pub fn place_of(file: &str, is_free: impl Fn(&Path) -> bool) -> String {
     let path = Path::new(file);
-    let shared = SHARED_FOLDERS.split(' ').find(|it| path.starts_with(it)).unwrap_or("/");
+    let shared = SHARED_FOLDERS
+        .split(' ')
+        .find(|it| path.starts_with(it))
+        .unwrap_or("/");
     let mut folders = path.ancestors().skip(1).filter(|it| is_free(it));
-    let own = folders.clone().filter(|it| it.starts_with(shared) && *it != Path::new(shared)).last();
-    own.or_else(|| folders.next()).unwrap_or(path).display().to_string()
+    let own = folders
+        .clone()
+        .filter(|it| it.starts_with(shared) && *it != Path::new(shared))
+        .last();
+    own.or_else(|| folders.next())
+        .unwrap_or(path)
+        .display()
+        .to_string()
 }
 
 /// Returns what the versions of a file have in common. certbot keeps `cert1.pem`, `cert2.pem` and so on, and a server reads the next one
@@ -86,7 +98,11 @@ pub(crate) fn to_value(files: &BTreeSet<String>) -> String {
 #[must_use]
 pub fn from_value(text: &str, matters: fn(&str) -> bool) -> Vec<String> {
     let files: Vec<String> = serde_json::from_str(text).unwrap_or_default();
-    files.into_iter().filter(|it| matters(it)).take(MOST_FILES).collect()
+    files
+        .into_iter()
+        .filter(|it| matters(it))
+        .take(MOST_FILES)
+        .collect()
 }
 
 #[cfg(test)]
@@ -96,10 +112,23 @@ mod tests {
     #[test]
     fn data_is_state_in_the_folder_of_its_application() {
         let place = |file| is_state(file).then(|| place_of(file, |it| it.components().count() > 2));
-        assert_eq!(place("/var/lib/misc/dnsmasq.leases").unwrap(), "/var/lib/misc");
-        assert_eq!(place("/var/www/html/wp-content/uploads/2027/a.png").unwrap(), "/var/www/html");
+        assert_eq!(
+            place("/var/lib/misc/dnsmasq.leases").unwrap(),
+            "/var/lib/misc"
+        );
+        assert_eq!(
+            place("/var/www/html/wp-content/uploads/2027/a.png").unwrap(),
+            "/var/www/html"
+        );
         assert_eq!(place("/var/mail/alice").unwrap(), "/var/mail");
-        assert_eq!([place("/var/lib/chrony/drift"), place("/var/cache/bind/x"), place("/srv/shop/logs/today")], [None, None, None]);
+        assert_eq!(
+            [
+                place("/var/lib/chrony/drift"),
+                place("/var/cache/bind/x"),
+                place("/srv/shop/logs/today")
+            ],
+            [None, None, None]
+        );
     }
 
     #[test]

@@ -23,7 +23,10 @@ mod stop;
 mod timer;
 mod unit;
 
-use crate::{call::{Call, Failure}, learning::{self, Moment}};
+use crate::{
+    call::{Call, Failure},
+    learning::{self, Moment},
+};
 use manager::{Job, Manager};
 use ocf_runner::{
     OcfCode,
@@ -82,7 +85,9 @@ impl Operation {
             Verb::Reload => self.manager.run(Job::Reload, self.name()),
             Verb::Keep => Ok(drop_ins::keep(self)?),
             Verb::LoadDropIns => Ok(drop_ins::load_in_turn(self)?),
-            Verb::Learn => Ok(learning::watch(&self.call, || self.is_resource(self.name()))?),
+            Verb::Learn => Ok(learning::watch(&self.call, || {
+                self.is_resource(self.name())
+            })?),
         }
     }
 
@@ -165,8 +170,16 @@ impl Operation {
     /// Has the files of the unit watched, and those of the units that stop with it.
     fn learn(&self, moment: Moment, unit: &Unit) {
         let related = unit.grouped().chain(&unit.triggers).chain([&unit.id]);
-        let request = Request { verb: Verb::Learn, ..self.request.clone() };
-        learning::begin(&self.call, moment, related.cloned().collect(), &request.arguments());
+        let request = Request {
+            verb: Verb::Learn,
+            ..self.request.clone()
+        };
+        learning::begin(
+            &self.call,
+            moment,
+            related.cloned().collect(),
+            &request.arguments(),
+        );
     }
 
     /// Opens the sockets that the boot would have opened without their guards. The unit may get its connections in no other way.

@@ -68,7 +68,10 @@ fn open(own: &Member) -> Result<String, String> {
          wg genkey | wg set {INTERFACE} private-key /dev/stdin",
         address(own.raft_id)
     );
-    let key = known.map_or_else(|| run(&["sh", "-ec", &script], LIMIT_S).and_then(|_| public_key()), Ok);
+    let key = known.map_or_else(
+        || run(&["sh", "-ec", &script], LIMIT_S).and_then(|_| public_key()),
+        Ok,
+    );
     Ok(key?.trim().to_owned())
 }
 
@@ -86,5 +89,9 @@ fn lead_to(key: &str, other: &Member) -> Result<(), String> {
     }
     words.extend(["peer", key, "endpoint", &endpoint, "allowed-ips", &inside]);
     run(&words, LIMIT_S)?;
-    run(&["ip", "route", "replace", &inside, "dev", INTERFACE], LIMIT_S).map(drop)
+    run(
+        &["ip", "route", "replace", &inside, "dev", INTERFACE],
+        LIMIT_S,
+    )
+    .map(drop)
 }

@@ -1,6 +1,9 @@
 //! Keeps the versions of a service's files on this node, where only root can read them. They are stored, so a new field needs a default.
 
-use super::merge::{Changes, Content, Snapshot};
+use super::{
+    merge::{Changes, Content, Snapshot},
+    tree,
+};
 use host::file::{self, Options};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
@@ -77,7 +80,11 @@ impl Stamp {
     /// Returns the record with which this node makes the first version.
     #[must_use]
     pub fn first(node: &str, now_s: i64) -> Self {
-        Self { series: now_s, node: node.to_owned(), ..Self::default() }
+        Self {
+            series: now_s,
+            node: node.to_owned(),
+            ..Self::default()
+        }
     }
 
     pub(super) fn is_newer_than(&self, other: &Self) -> bool {
@@ -85,14 +92,25 @@ impl Stamp {
     }
 
     fn file_name(&self) -> String {
-        format!("{:012}-{:09}-{}.json", self.series, self.number, self.digest)
+        format!(
+            "{:012}-{:09}-{}.json",
+            self.series, self.number, self.digest
+        )
     }
 }
 
 impl fmt::Display for Stamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { series, number, node, digest } = self;
-        write!(f, "version={number} node={node} series={series} digest={digest}")
+        let Self {
+            series,
+            number,
+            node,
+            digest,
+        } = self;
+        write!(
+            f,
+            "version={number} node={node} series={series} digest={digest}"
+        )
     }
 }
 
@@ -100,12 +118,19 @@ impl FromStr for Stamp {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        let field = |name| text.split(' ').find_map(|it| it.strip_prefix(name)).ok_or(());
+        let field = |name| {
+            text.split(' ')
+                .find_map(|it| it.strip_prefix(name))
+                .ok_or(())
+        };
         Ok(Self {
             series: field("series=")?.parse().map_err(drop)?,
             number: field("version=")?.parse().map_err(drop)?,
             node: field("node=")?.to_owned(),
-            digest: field("digest=")?.chars().filter(char::is_ascii_hexdigit).collect(),
+            digest: field("digest=")?
+                .chars()
+                .filter(char::is_ascii_hexdigit)
+                .collect(),
         })
     }
 }
@@ -113,7 +138,12 @@ impl FromStr for Stamp {
 impl Store {
     pub(super) fn open(state_dir: &Path, id: &str) -> Result<Self, String> {
         let store = Self(state_dir.join("files").join(id));
-        store.within(|| DirBuilder::new().recursive(true).mode(0o700).create(store.0.join("versions")))?;
+        store.within(|| {
+            DirBuilder::new()
+                .recursive(true)
+                .mode(0o700)
+                .create(store.0.join("versions"))
+        })?;
         Ok(store)
     }
 
@@ -134,7 +164,14 @@ impl Store {
     }
 
     pub(super) fn save_note(&self, note: &Note) -> Result<(), String> {
-        self.within(|| file::replace(&self.0.join("note.json"), &*serde_json::to_vec(note)?, Options::synced(0o600)).map(drop))
+        self.within(|| {
+            file::replace(
+                &self.0.join("note.json"),
+                &*serde_json::to_vec(note)?,
+                Options::synced(0o600),
+            )
+            .map(drop)
+        })
     }
 
     /// Returns the text of a version, if this node has it undamaged.
@@ -145,43 +182,93 @@ impl Store {
 
     pub(super) fn add(&self, stamp: &Stamp, text: &str) -> Result<(), String> {
         self.within(|| {
-            file::replace(&self.0.join("versions").join(stamp.file_name()), text.as_bytes(), Options::synced(0o600))?;
-            self.files().iter().skip(KEPT_VERSIONS).try_for_each(fs::remove_file)
+            file::replace(
+                &self.0.join("versions").join(stamp.file_name()),
+                text.as_bytes(),
+                Options::synced(0o600),
+            )
+            .map(drop)
         })
     }
 
-    /// Deletes a version that the cluster has not recorded.
-    pub(super) fn discard(&self, stamp: &Stamp) {
-        // It is only in the way of older versions.
-        let _ = fs::remove_file(self.0.join("versions").join(stamp.file_name()));
+    /// Deletes the oldest versions, and the attempts at this one that the cluster has not recorded.
+    pub(super) fn settle(&self, recorded: &Stamp) {
+        let (own, folder) = (recorded.file_name(), self.0.join("versions"));
+        let start = Stamp {
+            digest: String::new(),
+            ..recorded.clone()
+        }
+        .file_name()
+        .replace(".json", "");
+        let is_rival = |file: &PathBuf| {
+            file.file_name()
+                .and_then(|it| it.to_str())
+                .is_some_and(|it| it.starts_with(&start) && it != own)
+        };
+        let (rivals, rest): (Vec<_>, Vec<_>) = self.files().into_iter().partition(is_rival);
+        let old = rest
+            .into_iter()
+            .skip_while(|it| *it != folder.join(&own))
+            .skip(KEPT_VERSIONS);
+        for file in rivals.into_iter().chain(old) {
+            // It only takes room.
+            let _ = fs::remove_file(file);
+        }
     }
 
     /// Returns the versions of a series, the newest first.
     pub(super) fn versions(&self, series: i64) -> impl Iterator<Item = Version> {
         let start = format!("{series:012}-");
-        let files = self.files().into_iter().filter(move |it| it.file_name().is_some_and(|it| it.to_string_lossy().starts_with(&start)));
+        let files = self.files().into_iter().filter(move |it| {
+            it.file_name()
+                .is_some_and(|it| it.to_string_lossy().starts_with(&start))
+        });
         files.filter_map(|it| serde_json::from_slice(&fs::read(it).ok()?).ok())
     }
 
     fn files(&self) -> Vec<PathBuf> {
-        let entries = fs::read_dir(self.0.join("versions")).into_iter().flatten().flatten();
-        let mut files = Vec::from_iter(entries.map(|it| it.path()).filter(|it| it.extension() == Some("json".as_ref())));
+        let entries = fs::read_dir(self.0.join("versions"))
+            .into_iter()
+            .flatten()
+            .flatten();
+        let mut files = Vec::from_iter(
+            entries
+                .map(|it| it.path())
+                .filter(|it| it.extension() == Some("json".as_ref())),
+        );
         files.sort_by(|one, other| other.cmp(one));
         files
     }
 
-    /// Keeps the present content of files that are about to be replaced, and that no version has. Returns the folder, if there were any.
-    pub(super) fn set_aside(&self, present: &Snapshot, paths: &[&String], now_s: i64) -> Result<Option<PathBuf>, String> {
-        let time = jiff::Timestamp::from_second(now_s).unwrap_or_default();
-        let (folder, mut has_any) = (self.0.join(format!("set-aside-{}", time.strftime("%Y%m%d-%H%M%S"))), false);
-        for path in paths {
-            if let Some(Content::File(bytes)) = present.tree.get(*path).map(|it| &it.content) {
-                let target = folder.join(path.trim_start_matches('/'));
-                self.within(|| fs::create_dir_all(target.with_file_name("")))?;
-                self.within(|| file::replace(&target, &**bytes, Options::synced(0o600)))?;
-                has_any = true;
-            }
+    /// Keeps the files and links that are about to be replaced, and that no version has. Returns the folder, if it is new.
+    ///
+    /// The folder is named after its content, so a write that fails again and again does not fill the disk.
+    pub(super) fn set_aside(
+        &self,
+        present: &Snapshot,
+        paths: &[&String],
+    ) -> Result<Option<PathBuf>, String> {
+        let entries = paths
+            .iter()
+            .filter_map(|it| present.tree.get_key_value(*it));
+        let entries = Vec::from_iter(entries.filter(|(_, it)| it.content != Content::Folder));
+        let top = self.within(|| self.0.canonicalize())?;
+        let digest = digest_of(&serde_json::json!(entries).to_string());
+        let (folder, draft) = (
+            top.join(format!("set-aside-{}", &digest[..12])),
+            top.join("draft"),
+        );
+        if entries.is_empty() || folder.exists() {
+            return Ok(None);
         }
-        Ok(has_any.then_some(folder))
+        // A writer that was killed may have left one.
+        let _ = fs::remove_dir_all(&draft);
+        for (path, entry) in entries {
+            let target = format!("{}{path}", draft.display());
+            tree::make_parents(&target)?;
+            tree::write(&target, entry)?;
+        }
+        self.within(|| fs::rename(&draft, &folder).and_then(|()| file::sync_folder_of(&folder)))?;
+        Ok(Some(folder))
     }
 }

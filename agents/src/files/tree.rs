@@ -21,13 +21,21 @@ const DRAFT: &str = ".systole-draft";
 
 fn open(path: &Path, flags: OFlags) -> io::Result<OwnedFd> {
     let flags = flags | OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    Ok(openat2(CWD, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS)?)
+    Ok(openat2(
+        CWD,
+        path,
+        flags,
+        Mode::empty(),
+        ResolveFlags::NO_SYMLINKS,
+    )?)
 }
 
 /// Reads at most so many bytes of a file whose path has no link.
 pub(crate) fn read_plain(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    File::from(open(path, OFlags::empty())?).take(limit).read_to_end(&mut bytes)?;
+    File::from(open(path, OFlags::empty())?)
+        .take(limit)
+        .read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
@@ -44,14 +52,22 @@ pub(super) fn scan(roots: &[String]) -> Result<Tree, String> {
     while let Some(path) = open.pop() {
         match read(path.as_ref(), room + 1, &mut open) {
             Ok(Some(entry)) => {
-                let length = if let Content::File(bytes) = &entry.content { bytes.len() } else { 0 };
-                let left = room.checked_sub(length as u64).filter(|_| tree.len() < MOST_ENTRIES);
+                let length = if let Content::File(bytes) = &entry.content {
+                    bytes.len()
+                } else {
+                    0
+                };
+                let left = room
+                    .checked_sub(length as u64)
+                    .filter(|_| tree.len() < MOST_ENTRIES);
                 room = left.ok_or_else(|| {
                     format!("they have more than {} MiB or {MOST_ENTRIES} entries; mirror a large directory with --replicate instead", MOST_BYTES >> 20)
                 })?;
                 tree.insert(path, entry);
             }
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(format!("cannot read {}: {error}", path.escape_debug())),
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                return Err(format!("cannot read {}: {error}", path.escape_debug()));
+            }
             _ => {}
         }
     }
@@ -60,7 +76,9 @@ pub(super) fn scan(roots: &[String]) -> Result<Tree, String> {
 
 fn read(path: &Path, limit: u64, children: &mut Vec<String>) -> io::Result<Option<Entry>> {
     let (_folder, inside) = pinned(path)?;
-    let (found, text) = (inside.symlink_metadata()?, |it: PathBuf| it.into_os_string().into_string());
+    let (found, text) = (inside.symlink_metadata()?, |it: PathBuf| {
+        it.into_os_string().into_string()
+    });
     let not_text = |name| io::Error::other(format!("the name {name:?} is not UTF-8"));
     let content = if found.is_symlink() {
         Content::Link(text(inside.read_link()?).map_err(not_text)?)
@@ -69,7 +87,10 @@ fn read(path: &Path, limit: u64, children: &mut Vec<String>) -> io::Result<Optio
     } else if found.is_dir() {
         for name in fs::read_dir(&inside)?.take(MOST_ENTRIES + 1) {
             let name = Some(name?.file_name()).filter(|it| it != DRAFT);
-            children.extend(name.map(|it| text(path.join(it)).map_err(not_text)).transpose()?);
+            children.extend(
+                name.map(|it| text(path.join(it)).map_err(not_text))
+                    .transpose()?,
+            );
         }
         Content::Folder
     } else {
@@ -87,17 +108,34 @@ fn read(path: &Path, limit: u64, children: &mut Vec<String>) -> io::Result<Optio
 
 /// Returns the ids of an entry's owners on this node, where they may have other numbers.
 pub(super) fn owners(entry: &Entry) -> Result<(u32, u32), String> {
-    let user = User::from_name(&entry.user).ok().flatten().map(|it| it.uid.as_raw());
-    let group = Group::from_name(&entry.group).ok().flatten().map(|it| it.gid.as_raw());
-    let id = |found: Option<u32>, kind, name: &str| found.or(name.parse().ok()).ok_or_else(|| format!("this node has no {kind} {name}"));
-    Ok((id(user, "user", &entry.user)?, id(group, "group", &entry.group)?))
+    let user = User::from_name(&entry.user)
+        .ok()
+        .flatten()
+        .map(|it| it.uid.as_raw());
+    let group = Group::from_name(&entry.group)
+        .ok()
+        .flatten()
+        .map(|it| it.gid.as_raw());
+    let id = |found: Option<u32>, kind, name: &str| {
+        found
+            .or(name.parse().ok())
+            .ok_or_else(|| format!("this node has no {kind} {name}"))
+    };
+    Ok((
+        id(user, "user", &entry.user)?,
+        id(group, "group", &entry.group)?,
+    ))
 }
 
 /// Makes the folders above a copied path, unless a link is on the way.
 pub(super) fn make_parents(root: &str) -> Result<(), String> {
-    let missing = Path::new(root).ancestors().skip(1).take_while(|it| it.symlink_metadata().is_err());
+    let missing = Path::new(root)
+        .ancestors()
+        .skip(1)
+        .take_while(|it| it.symlink_metadata().is_err());
     let mut from_top = Vec::from_iter(missing).into_iter().rev();
-    let made = from_top.try_for_each(|it| pinned(it).and_then(|(_folder, inside)| fs::create_dir(inside)));
+    let made =
+        from_top.try_for_each(|it| pinned(it).and_then(|(_folder, inside)| fs::create_dir(inside)));
     made.map_err(|error| format!("cannot make the folder for {root}: {error}"))
 }
 
@@ -112,7 +150,14 @@ pub(super) fn delete(path: &str) -> Result<(), String> {
         File::from(folder).sync_all()
     };
     match work() {
-        Err(error) if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::DirectoryNotEmpty) => Err(format!("cannot delete {}: {error}", path.escape_debug())),
+        Err(error)
+            if !matches!(
+                error.kind(),
+                ErrorKind::NotFound | ErrorKind::DirectoryNotEmpty
+            ) =>
+        {
+            Err(format!("cannot delete {}: {error}", path.escape_debug()))
+        }
         _ => Ok(()),
     }
 }
@@ -129,13 +174,15 @@ pub(super) fn write(path: &str, entry: &Entry) -> Result<(), String> {
             file.sync_all()
         };
         // A writer that was killed may have left one.
-        let _ = fs::remove_file(&draft);
+        let _ = fs::remove_file(&draft).or_else(|_| fs::remove_dir(&draft));
         match &entry.content {
+            Content::Folder if inside.symlink_metadata().is_ok() => {
+                own(open(path.as_ref(), OFlags::DIRECTORY)?.into())?
+            }
             Content::Folder => {
-                if inside.symlink_metadata().is_err() {
-                    rustix::fs::mkdir(&inside, Mode::RWXU)?;
-                }
-                own(open(path.as_ref(), OFlags::DIRECTORY)?.into())?;
+                rustix::fs::mkdir(&draft, Mode::RWXU)?;
+                own(open(&Path::new(path).with_file_name(DRAFT), OFlags::DIRECTORY)?.into())?;
+                fs::rename(&draft, &inside)?;
             }
             Content::File(bytes) => {
                 let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
@@ -163,17 +210,28 @@ mod tests {
     fn a_link_is_copied_but_leads_no_read_and_no_write_outside() {
         let top = tempfile::tempdir().unwrap();
         let at = |name: &str| top.path().join(name).display().to_string();
-        ["site", "outside"].iter().for_each(|it| fs::create_dir(at(it)).unwrap());
+        ["site", "outside"]
+            .iter()
+            .for_each(|it| fs::create_dir(at(it)).unwrap());
         fs::write(at("outside/secret"), "mine").unwrap();
         fs::write(at("site/page"), "hello").unwrap();
         symlink("../outside", at("site/link")).unwrap();
         symlink("../outside/secret", at("site/file-link")).unwrap();
         let tree = scan(&[at("site")]).unwrap();
-        assert_eq!(Vec::from_iter(tree.keys().cloned()), ["site", "site/file-link", "site/link", "site/page"].map(at));
-        assert_eq!(tree[&at("site/link")].content, Content::Link("../outside".to_owned()));
+        assert_eq!(
+            Vec::from_iter(tree.keys().cloned()),
+            ["site", "site/file-link", "site/link", "site/page"].map(at)
+        );
+        assert_eq!(
+            tree[&at("site/link")].content,
+            Content::Link("../outside".to_owned())
+        );
 
         let page = &tree[&at("site/page")];
-        assert!(write(&at("site/link/secret"), page).is_err() && delete(&at("site/link/secret")).is_err());
+        assert!(
+            write(&at("site/link/secret"), page).is_err()
+                && delete(&at("site/link/secret")).is_err()
+        );
         assert!(write(&at("site/link"), &tree[&at("site")]).is_err());
         write(&at("site/file-link"), page).unwrap();
         assert_eq!(fs::read_to_string(at("outside/secret")).unwrap(), "mine");
@@ -183,7 +241,14 @@ mod tests {
     #[test]
     fn a_huge_file_is_refused_without_being_read() {
         let top = tempfile::tempdir().unwrap();
-        File::create(top.path().join("huge")).unwrap().set_len(1 << 40).unwrap();
-        assert!(scan(&[top.path().display().to_string()]).unwrap_err().contains("more than 4 MiB"));
+        File::create(top.path().join("huge"))
+            .unwrap()
+            .set_len(1 << 40)
+            .unwrap();
+        assert!(
+            scan(&[top.path().display().to_string()])
+                .unwrap_err()
+                .contains("more than 4 MiB")
+        );
     }
 }

@@ -13,7 +13,7 @@ use rustix::{
 };
 use std::{
     fs, io,
-    os::unix::fs::DirBuilderExt as _,
+    os::unix::fs::{DirBuilderExt as _, MetadataExt as _},
     path::{Path, PathBuf},
 };
 
@@ -24,7 +24,13 @@ const NO_LIMIT_S: u64 = 365 * 86_400;
 
 fn open(folder: &Path) -> io::Result<OwnedFd> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-    Ok(at::openat2(CWD, folder, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS)?)
+    Ok(at::openat2(
+        CWD,
+        folder,
+        flags,
+        Mode::empty(),
+        ResolveFlags::NO_SYMLINKS,
+    )?)
 }
 
 pub(super) fn is_mounted(device: &str, directory: &str) -> bool {
@@ -37,7 +43,13 @@ pub(super) fn mount(device: &str, directory: &str, flushes: bool) -> Result<(), 
         fs::create_dir_all(directory)?;
         let folder = open(directory.as_ref())?;
         let target = format!("/proc/self/fd/{}", folder.as_raw_fd());
-        Ok(mount::mount(device, target, "ext4", flags(&folder, flushes)?, c"errors=remount-ro")?)
+        Ok(mount::mount(
+            device,
+            target,
+            "ext4",
+            flags(&folder, flushes)?,
+            c"errors=remount-ro",
+        )?)
     };
     work().map_err(|error| format!("cannot mount {device} on {directory}: {error}"))
 }
@@ -57,8 +69,14 @@ pub(super) fn follow_flushes(directory: &str, flushes: bool) -> Result<at::StatV
     let work = || -> io::Result<at::StatVfs> {
         let folder = open(directory.as_ref())?;
         let state = at::fstatvfs(&folder)?;
-        if state.f_flag.contains(Flags::SYNCHRONOUS) == flushes && !state.f_flag.contains(Flags::RDONLY) {
-            mount::mount_remount(format!("/proc/self/fd/{}", folder.as_raw_fd()), flags(&folder, flushes)?, "")?;
+        if state.f_flag.contains(Flags::SYNCHRONOUS) == flushes
+            && !state.f_flag.contains(Flags::RDONLY)
+        {
+            mount::mount_remount(
+                format!("/proc/self/fd/{}", folder.as_raw_fd()),
+                flags(&folder, flushes)?,
+                "",
+            )?;
         }
         Ok(state)
     };
@@ -89,20 +107,44 @@ pub(super) fn unmount(device: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// A process with mounts of its own, as systemd gives many units, keeps the file system busy too. In a container, the same path can be
+/// another file, so the device decides.
 fn end_users(folder: &Path, signal: Signal) {
-    let own = proc::Entry::own().namespace("mnt");
-    for process in proc::all().filter(|it| it.namespace("mnt") == own) {
-        let mut files = process.open_files().chain(process.working_directory()).chain(process.executable());
-        if files.any(|it| it.starts_with(folder)) {
+    let Ok(device) = folder.metadata().map(|it| it.dev()) else {
+        return;
+    };
+    let mapped = format!(" {:02x}:{:02x} ", at::major(device), at::minor(device));
+    // A look at a file elsewhere could hang with its file system.
+    let is_ours = |link: PathBuf| {
+        link.read_link().is_ok_and(|it| it.starts_with(folder))
+            && link.metadata().is_ok_and(|it| it.dev() == device)
+    };
+    for process in proc::all() {
+        let own = Path::new(proc::ROOT).join(process.pid().to_string());
+        let open = fs::read_dir(own.join("fd"))
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|it| it.path());
+        if open.chain([own.join("cwd")]).any(is_ours)
+            || process.text("maps").is_some_and(|it| it.contains(&mapped))
+        {
             programs::signal(process.pid(), signal);
         }
     }
 }
 
 /// Does some work on a volume, which is mounted for that time where only root can reach it.
-pub(super) fn staged(source: &str, private: &Path, work: impl FnOnce(&str) -> Result<(), String>) -> Result<(), String> {
+pub(super) fn staged(
+    source: &str,
+    private: &Path,
+    work: impl FnOnce(&str) -> Result<(), String>,
+) -> Result<(), String> {
     let folder = private.join("volume");
-    let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder);
+    let made = fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&folder);
     made.map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
     let folder = folder.to_string_lossy();
     run(&["mount", "-t", "ext4", source, &folder], NO_LIMIT_S)?;
@@ -123,7 +165,11 @@ pub(super) fn copy(from: &str, to: &str) -> Result<(), String> {
 pub(super) fn complete(from: &str, to: &str, began_s: i64) -> Result<(), String> {
     copy(from, to)?;
     let script = r#"cd "$0"; find . -xdev -type f -newerct "@$2" -print0 | rsync -aAX --numeric-ids --checksum --inplace --from0 --files-from=- . "$1/""#;
-    run(&["sh", "-ec", script, from, to, &(began_s - 2).to_string()], NO_LIMIT_S).map(drop)
+    run(
+        &["sh", "-ec", script, from, to, &(began_s - 2).to_string()],
+        NO_LIMIT_S,
+    )
+    .map(drop)
 }
 
 /// Moves a directory that has anything in it to [`SET_ASIDE`], and leaves an empty one with the same owner. Returns where it is now.
@@ -131,7 +177,9 @@ pub(super) fn set_aside(directory: &str, now_s: i64) -> Result<Option<PathBuf>, 
     let work = || -> io::Result<Option<PathBuf>> {
         let path = Path::new(directory);
         fs::create_dir_all(path)?;
-        let (Some(above), Some(name), Some(_)) = (path.parent(), path.file_name(), fs::read_dir(path)?.next()) else {
+        let (Some(above), Some(name), Some(_)) =
+            (path.parent(), path.file_name(), fs::read_dir(path)?.next())
+        else {
             return Ok(None);
         };
         let (parent, before) = (open(above)?, at::fstat(open(path)?)?);
@@ -139,7 +187,10 @@ pub(super) fn set_aside(directory: &str, now_s: i64) -> Result<Option<PathBuf>, 
             Ok(()) | Err(Errno::EXIST) => {}
             Err(error) => return Err(error.into()),
         }
-        let (aside, time) = (open(&above.join(SET_ASIDE))?, jiff::Timestamp::from_second(now_s).unwrap_or_default());
+        let (aside, time) = (
+            open(&above.join(SET_ASIDE))?,
+            jiff::Timestamp::from_second(now_s).unwrap_or_default(),
+        );
         let new_name = format!("{}-{}", name.display(), time.strftime("%Y%m%d-%H%M%S"));
         at::renameat_with(&parent, name, &aside, &new_name, at::RenameFlags::NOREPLACE)?;
         at::mkdirat(&parent, name, Mode::RWXU)?;

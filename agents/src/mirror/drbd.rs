@@ -76,7 +76,12 @@ impl Seen {
     /// Reads what `drbdsetup status --verbose --statistics` prints.
     fn read(status: &str) -> Self {
         let all = |name| fields(status.split_whitespace(), name);
-        let bytes = |name| all(name).find_map(|it| it.parse::<u64>().ok()).unwrap_or_default() << 10;
+        let bytes = |name| {
+            all(name)
+                .find_map(|it| it.parse::<u64>().ok())
+                .unwrap_or_default()
+                << 10
+        };
         let disk = |name| match all(name).next() {
             Some("UpToDate") => Disk::UpToDate,
             Some("Consistent") => Disk::Consistent,
@@ -122,14 +127,27 @@ impl Drbd {
         if !fs::exists(self.device().replace("/dev/", "/sys/block/")).unwrap_or(true) {
             return Ok(None);
         }
-        let status = run(&["drbdsetup", "status", "--verbose", "--statistics", &self.name], LIMIT_S)?;
+        let status = run(
+            &[
+                "drbdsetup",
+                "status",
+                "--verbose",
+                "--statistics",
+                &self.name,
+            ],
+            LIMIT_S,
+        )?;
         Ok(Some(Seen::read(&status)))
     }
 
     /// Runs drbdadm with these words for the resource.
     pub(super) fn order(&self, words: &[&str]) -> Result<(), String> {
         let file = self.file.to_string_lossy();
-        run(&[&["drbdadm", "-c", &file], words, &[&self.name]].concat(), LIMIT_S).map(drop)
+        run(
+            &[&["drbdadm", "-c", &file], words, &[&self.name]].concat(),
+            LIMIT_S,
+        )
+        .map(drop)
     }
 
     /// Needs no configuration file.
@@ -140,9 +158,15 @@ impl Drbd {
     /// Writes the configuration file. Returns whether it has changed.
     pub(super) fn configure(&self, layout: &Layout) -> Result<bool, String> {
         let text = self.configuration(layout)?;
-        let has_changed = fs::read_to_string(&self.file).ok().is_none_or(|it| it != text);
+        let has_changed = fs::read_to_string(&self.file)
+            .ok()
+            .is_none_or(|it| it != text);
         if has_changed {
-            let written = host::file::replace(&self.file, text.as_bytes(), host::file::Options::unsynced(0o600));
+            let written = host::file::replace(
+                &self.file,
+                text.as_bytes(),
+                host::file::Options::unsynced(0o600),
+            );
             written.map_err(|error| format!("cannot write {}: {error}", self.file.display()))?;
         }
         Ok(has_changed)
@@ -150,9 +174,20 @@ impl Drbd {
 
     /// The secret is no secret. It only keeps copies of different lineages apart. A peer may be silent for 6 s, as in the cluster.
     fn configuration(&self, layout: &Layout) -> Result<String, String> {
-        let Self { id, name, number, .. } = self;
-        let Layout { disk, metadata, lineage, addresses: [own, other] } = layout;
-        let (minor, port, host) = (FIRST_MINOR + number, FIRST_PORT + number, rustix::system::uname());
+        let Self {
+            id, name, number, ..
+        } = self;
+        let Layout {
+            disk,
+            metadata,
+            lineage,
+            addresses: [own, other],
+        } = layout;
+        let (minor, port, host) = (
+            FIRST_MINOR + number,
+            FIRST_PORT + number,
+            rustix::system::uname(),
+        );
         let host = host.nodename().to_string_lossy();
         let program = env::current_exe().map_err(|error| error.to_string())?;
         let (program, settings) = (program.display(), transport::config::path(None));

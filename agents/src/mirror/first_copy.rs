@@ -19,7 +19,9 @@ pub(super) const WORKER: &str = "first-pass";
 pub(super) enum Outcome {
     #[default]
     None,
-    Done { began_s: i64 },
+    Done {
+        began_s: i64,
+    },
     Failed(String),
 }
 
@@ -34,7 +36,8 @@ impl Outcome {
 }
 
 fn file(call: &Call) -> PathBuf {
-    call.scratch_dir.join(format!("mirror-{}.first-pass", call.id))
+    call.scratch_dir
+        .join(format!("mirror-{}.first-pass", call.id))
 }
 
 /// The folder below which a volume is mounted while it is copied.
@@ -44,30 +47,62 @@ pub(super) fn stage(call: &Call) -> PathBuf {
 
 /// Is the worker.
 pub(super) fn work(call: &Call, settings: &Settings) -> Result<(), String> {
-    let (drbd, began_s, source) = (Drbd::of(call, settings.number), now_s(), &*settings.directory);
+    let (drbd, began_s, source) = (
+        Drbd::of(call, settings.number),
+        now_s(),
+        &*settings.directory,
+    );
     let device = drbd.device();
     let pass = || {
-        let lineage = volume::Volume::noted(&call.id)?.ok_or("the volume is gone")?.lineage;
         directory::unmount(&device)?;
         drbd.order(&["--", "--force", "primary"])?;
-        let label = volume::label(lineage);
-        run(&["mkfs.ext4", "-qF", "-m0", "-b4096", "-i8192", "-Enodiscard", "-L", &label, &device], 3_600)?;
+        let label = volume::label(&call.id);
+        run(
+            &[
+                "mkfs.ext4",
+                "-qF",
+                "-m0",
+                "-b4096",
+                "-i8192",
+                "-Enodiscard",
+                "-L",
+                &label,
+                &device,
+            ],
+            3_600,
+        )?;
         // After a flush, the next write through `mmap` changes the time of its file again.
-        run(&["sh", "-ec", r#"mkdir -p "$0"; sync -f "$0""#, source], 3_600)?;
-        directory::staged(&device, &stage(call), |volume| directory::copy(source, volume))
+        run(
+            &["sh", "-ec", r#"mkdir -p "$0"; sync -f "$0""#, source],
+            3_600,
+        )?;
+        directory::staged(&device, &stage(call), |volume| {
+            directory::copy(source, volume)
+        })
     };
     let result = pass().and(drbd.order(&["secondary"]));
-    result.map_or_else(Outcome::Failed, |()| Outcome::Done { began_s }).write(call)
+    result
+        .map_or_else(Outcome::Failed, |()| Outcome::Done { began_s })
+        .write(call)
 }
 
 /// Returns whether some resources start after the promotion of a clone, and all of them are known to be stopped.
 pub(super) fn are_users_stopped(document: &Element, clone: &str) -> bool {
-    let (view, probes) = (View::of(document, now_s()), Probes::to_come(document, now_s()));
-    let orders = document.descendants().filter(|it| it.name() == "rsc_order" && it.attr("first") == Some(clone));
+    let (view, probes) = (
+        View::of(document, now_s()),
+        Probes::to_come(document, now_s()),
+    );
+    let orders = document
+        .descendants()
+        .filter(|it| it.name() == "rsc_order" && it.attr("first") == Some(clone));
     let users = Vec::from_iter(orders.filter_map(|it| view.find(it.attr("then")?)));
     let is_stopped = |user: &_| {
-        let mut parts = view.primitives(*user).into_iter().filter_map(|at| view.resources.get(at));
-        parts.all(|it| it.running_on.is_empty() && !it.is_pending) && probes.may_find(&view, *user).is_empty()
+        let mut parts = view
+            .primitives(*user)
+            .into_iter()
+            .filter_map(|at| view.resources.get(at));
+        parts.all(|it| it.running_on.is_empty() && !it.is_pending)
+            && probes.may_find(&view, *user).is_empty()
     };
     !users.is_empty() && users.iter().all(is_stopped)
 }

@@ -4,7 +4,7 @@ use super::{
     directory,
     drbd::{Disk, Drbd, Layout, Link, Seen},
     first_copy::{self, Outcome},
-    rules,
+    release, rules,
     settings::Settings,
     upkeep::NEVER,
     volume::Volume,
@@ -76,11 +76,16 @@ impl<'i> Instance<'i> {
     }
 
     pub(super) fn volume(&self) -> Result<Volume, String> {
-        Volume::noted(&self.call.id)?.ok_or_else(|| "the note on this node's volume is gone".to_owned())
+        Volume::noted(&self.call.id)?
+            .ok_or_else(|| "the note on this node's volume is gone".to_owned())
     }
 
     /// Returns the cluster's record. It first restores one that is missing, or that has come back with an old configuration.
-    pub(super) fn record(&self, cluster: &mut Cluster, volume: Option<&Volume>) -> Result<Option<Record>, String> {
+    pub(super) fn record(
+        &self,
+        cluster: &mut Cluster,
+        volume: Option<&Volume>,
+    ) -> Result<Option<Record>, String> {
         let stored = stored_record(cluster, &self.call.id);
         let restored = record::restored(&record::Observation {
             me: &cluster.me,
@@ -90,16 +95,23 @@ impl<'i> Instance<'i> {
             is_only_copy: false,
             primaries: &cluster.primaries(),
         });
-        restored.iter().try_for_each(|it| store(cluster, &self.call.id, it))?;
+        restored
+            .iter()
+            .try_for_each(|it| store(cluster, &self.call.id, it))?;
         Ok(restored.or(stored))
     }
 
     /// Stores the record that `next` makes of the present one, if it makes any. The other node may be changing the record too.
-    fn change_record(&self, cluster: &mut Cluster, next: impl Fn(&Record) -> Result<Option<Record>, String>) -> Result<Record, String> {
+    fn change_record(
+        &self,
+        cluster: &mut Cluster,
+        next: impl Fn(&Record) -> Result<Option<Record>, String>,
+    ) -> Result<Record, String> {
         let until = in_seconds(20);
         loop {
             cluster.refresh()?;
-            let present = stored_record(cluster, &self.call.id).ok_or("the cluster has no record of the mirror")?;
+            let present = stored_record(cluster, &self.call.id)
+                .ok_or("the cluster has no record of the mirror")?;
             let Some(new) = next(&present)? else {
                 return Ok(present);
             };
@@ -113,7 +125,7 @@ impl<'i> Instance<'i> {
     pub(super) fn monitor(&mut self) -> Result<OcfCode, Failure> {
         if self.drbd.look()?.is_none() {
             if !self.call.is_recurring() {
-                self.release()?;
+                release::at_probe(self.call)?;
             }
             return Ok(OcfCode::NotRunning);
         }
@@ -138,33 +150,93 @@ impl<'i> Instance<'i> {
     pub(super) fn bring_up(&mut self, cluster: &mut Cluster) -> Result<(), String> {
         self.settings.other_than(&cluster.me)?;
         run(&["modprobe", "--all", "drbd", "loop"], 60)?;
-        let (id, present) = (&self.call.id, Volume::noted(&self.call.id)?);
-        let record = self.record(cluster, present.as_ref())?;
-        let kept = present.clone().filter(|it| record.as_ref().is_none_or(|record| !rules::is_replaced(record, it.lineage)));
-        let volume = match (kept, record) {
-            (Some(volume), _) if volume.is_intact()? => volume,
-            (_, Some(record)) => {
-                let bytes = self.settings.bytes.max(record.position);
-                let empty = Volume::planned(id, self.settings, (record.lineage, bytes), present.as_ref())?;
-                let me = cluster.me.clone();
-                self.change_record(cluster, |it| Ok(rules::before_empty_volume(it, &me)))?;
-                empty.provide(bytes)?;
-                self.configure(cluster, &empty)?;
-                self.drbd.order(&["--", "--force", "create-md"])?;
-                empty.save().map(|()| empty)?
+        let mut present = Volume::noted(&self.call.id)?;
+        if let Some(volume) = &mut present {
+            if volume.directory != self.settings.directory {
+                return Err(format!(
+                    "the mirror has the files of {}: to mirror another directory, remove it and add a new one",
+                    volume.directory
+                ));
             }
-            (_, None) => return Err("this node has no copy, and the cluster has no record of one: add the mirror with 'systole service set --replicate'".to_owned()),
+            volume.follow_device(self.settings)?;
+            // The mirror is in use again, so the part that a removal has copied out is to be set aside.
+            if std::mem::take(&mut volume.is_being_released) {
+                volume.has_set_aside = false;
+                volume.save()?;
+            }
+        }
+        let volume = match (self.record(cluster, present.as_ref())?, present) {
+            (Some(record), present) => self.usable_volume(cluster, &record, present)?,
+            (None, Some(volume)) if volume.is_intact()? => volume,
+            (None, _) => return Err("this node has no copy, and the cluster has no record of one: add the mirror with 'systole service set --replicate'".to_owned()),
         };
         Outcome::None.write(self.call)?;
         self.configure(cluster, &volume)?;
         self.drbd.order(&["adjust"])
     }
 
+    /// Returns the node's volume if that can be believed, and otherwise one that DRBD takes for empty.
+    fn usable_volume(
+        &self,
+        cluster: &mut Cluster,
+        record: &Record,
+        present: Option<Volume>,
+    ) -> Result<Volume, String> {
+        let me = cluster.me.clone();
+        let leave_record = |cluster: &mut Cluster| {
+            self.change_record(cluster, |it| Ok(rules::before_empty_volume(it, &me)))
+        };
+        let is_last = rules::has_no_other_copy(record, &me);
+        if let Some(mut volume) = present.clone()
+            && !rules::is_replaced(record, volume.lineage)
+            && volume.is_intact()?
+        {
+            if !volume
+                .remembered()
+                .is_some_and(|it| rules::has_gone_back(record, &it))
+            {
+                return Ok(volume);
+            }
+            if is_last {
+                // It connects to no other copy now, and a person can still choose it.
+                leave_record(cluster)?;
+                volume.lineage = 0;
+                return volume.save().map(|()| volume);
+            }
+        }
+        let bytes = self.settings.bytes.max(record.position);
+        let empty = Volume::planned(
+            &self.call.id,
+            self.settings,
+            (record.lineage, bytes),
+            present.as_ref(),
+        )?;
+        if is_last && empty.has_file_system()? {
+            return Err(format!(
+                "{} may have the only current copy of {}, but DRBD's metadata for it is gone. Mount it, save the files, and then run: wipefs --all {0}",
+                empty.path, self.settings.directory
+            ));
+        }
+        leave_record(cluster)?;
+        empty.provide(bytes)?;
+        self.configure(cluster, &empty)?;
+        self.drbd.order(&["--", "--force", "create-md"])?;
+        empty.save().map(|()| empty)
+    }
+
     /// Opens the tunnel, and writes DRBD's configuration. Returns whether that has changed.
     pub(super) fn configure(&self, cluster: &mut Cluster, volume: &Volume) -> Result<bool, String> {
         let (members, name) = (cluster.members()?, self.settings.other_than(&cluster.me)?);
-        let (own, other) = (members.get(&cluster.me).ok_or("this node is no member")?, members.get(name));
-        wire::connect(cluster, &self.call.scratch_dir, own, other.map(|it| (name, it)))?;
+        let (own, other) = (
+            members.get(&cluster.me).ok_or("this node is no member")?,
+            members.get(name),
+        );
+        wire::connect(
+            cluster,
+            &self.call.scratch_dir,
+            own,
+            other.map(|it| (name, it)),
+        )?;
         let [disk, metadata] = volume.attach()?;
         self.drbd.configure(&Layout {
             disk,
@@ -179,36 +251,60 @@ impl<'i> Instance<'i> {
             return Ok(());
         }
         let (mut cluster, mut volume) = (Cluster::connect(self.call)?, self.volume()?);
-        let (me, device, directory) = (cluster.me.clone(), self.drbd.device(), &*self.settings.directory);
-        let record = self.record(&mut cluster, Some(&volume))?.ok_or("the cluster has no record of the mirror")?;
+        let (me, device, directory) = (
+            cluster.me.clone(),
+            self.drbd.device(),
+            &*self.settings.directory,
+        );
+        let record = self
+            .record(&mut cluster, Some(&volume))?
+            .ok_or("the cluster has no record of the mirror")?;
         // After a crash of both nodes, DRBD may be comparing the last writes.
-        programs::wait(in_seconds(20), || self.seen().is_ok_and(|it| it.disk != Disk::Inconsistent || it.link != Link::Connected));
+        programs::wait(in_seconds(20), || {
+            self.seen()
+                .is_ok_and(|it| it.disk != Disk::Inconsistent || it.link != Link::Connected)
+        });
         let (seen, is_chosen) = (self.seen()?, volume.lineage != record.lineage);
         // The cluster knows that the former primary is down, but DRBD may not have noticed yet.
         if seen.peer_is_primary || is_chosen {
             self.drbd.order(&["--", "--force", "disconnect"])?;
         }
         if rules::is_first(&record) {
-            let (Outcome::Done { began_s }, true) = (Outcome::read(self.call), record.chooses(&me)) else {
-                return Err(format!("{directory} has not been copied into the mirror yet"));
+            let (Outcome::Done { began_s }, true) = (Outcome::read(self.call), record.chooses(&me))
+            else {
+                return Err(format!(
+                    "{directory} has not been copied into the mirror yet"
+                ));
             };
-            if !first_copy::are_users_stopped(&cluster.document()?, &cluster.service()) {
-                return Err(format!("the last pass over {directory} must wait until its service has stopped"));
-            }
+            let mut require_stop =
+                || match first_copy::are_users_stopped(&cluster.document()?, &cluster.service()) {
+                    true => Ok(()),
+                    false => Err(format!(
+                        "the last pass over {directory} needs its service to be stopped"
+                    )),
+                };
+            require_stop()?;
             self.drbd.order(&["primary"])?;
-            directory::staged(&device, &first_copy::stage(self.call), |to| directory::complete(directory, to, began_s))?;
+            directory::staged(&device, &first_copy::stage(self.call), |to| {
+                directory::complete(directory, to, began_s)
+            })?;
+            require_stop()?;
         }
-        let record = self.change_record(&mut cluster, |present| match rules::may_promote(present, &me, volume.lineage, &seen) {
-            true if present.lineage == record.lineage => {
-                // The note comes first, or a crash would leave the chosen volume looking like one that is to be replaced.
-                if is_chosen {
-                    let mut adopted = volume.clone();
-                    adopted.lineage = record.lineage;
-                    adopted.save()?;
+        let record = self.change_record(&mut cluster, |present| {
+            match rules::may_promote(present, &me, volume.lineage, &seen) {
+                true if present.lineage == record.lineage => {
+                    // The note comes first, or a crash would leave the chosen volume looking like one that is to be replaced.
+                    if is_chosen {
+                        let mut adopted = volume.clone();
+                        adopted.lineage = record.lineage;
+                        adopted.save()?;
+                    }
+                    Ok(Some(rules::claim(present, &me, seen.bytes, wall_ms())))
                 }
-                Ok(Some(rules::claim(present, &me, seen.bytes, wall_ms())))
+                _ => Err(format!(
+                    "the copy on {me} may lack writes that were acknowledged"
+                )),
             }
-            _ => Err(format!("the copy on {me} may lack writes that were acknowledged")),
         })?;
         volume.lineage = record.lineage;
         match self.seen()?.disk {
@@ -230,7 +326,11 @@ impl<'i> Instance<'i> {
             return Ok(());
         }
         if let Some(place) = directory::set_aside(&self.settings.directory, now_s())? {
-            let what = format!("the former content of {} is now in {}", self.settings.directory, place.display());
+            let what = format!(
+                "the former content of {} is now in {}",
+                self.settings.directory,
+                place.display()
+            );
             log(Cluster::connect(self.call).and_then(|mut it| it.tell_history(&what)));
         }
         volume.has_set_aside = true;
@@ -274,24 +374,5 @@ impl<'i> Instance<'i> {
             cluster.report(None)
         }));
         Ok(())
-    }
-
-    /// If the stopped mirror is being removed, turns a current copy into a plain directory. An outdated volume is left as it is.
-    fn release(&self) -> Result<(), String> {
-        let (Some(volume), Ok(cluster)) = (Volume::noted(&self.call.id)?, Cluster::connect(self.call)) else {
-            return Ok(());
-        };
-        let record = stored_record(&cluster, &self.call.id);
-        let Some(record) = record.filter(|it| cluster.is_being_removed() && it.lineage == volume.lineage) else {
-            return Ok(());
-        };
-        if !rules::is_first(&record) {
-            if !record.holds(&cluster.me) {
-                return Ok(());
-            }
-            directory::set_aside(&volume.directory, now_s())?;
-            directory::staged(&volume.path, &first_copy::stage(self.call), |from| directory::copy(from, &volume.directory))?;
-        }
-        volume.delete()
     }
 }

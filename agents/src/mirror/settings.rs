@@ -36,9 +36,14 @@ pub(super) struct Settings {
 /// # Errors
 /// It is no size, or is too small for a file system.
 pub fn size(text: &str) -> Result<u64, String> {
-    let bytes = text.parse().ok().and_then(|it: ByteSize| it.0.checked_next_multiple_of(1 << 20));
+    let bytes = text
+        .parse()
+        .ok()
+        .and_then(|it: ByteSize| it.0.checked_next_multiple_of(1 << 20));
     let large_enough = bytes.filter(|it| *it >= LEAST_BYTES);
-    large_enough.ok_or_else(|| format!("expected a size of at least 32MiB, such as 500MiB or 10GiB, not '{text}'"))
+    large_enough.ok_or_else(|| {
+        format!("expected a size of at least 32MiB, such as 500MiB or 10GiB, not '{text}'")
+    })
 }
 
 impl Settings {
@@ -50,10 +55,15 @@ impl Settings {
         let given = |name| call.parameter(name).unwrap_or_default();
         let directory = Some(given(DIRECTORY)).filter(|it| it.len() > 1 && it.starts_with('/'));
         let number = given(NUMBER).parse().ok().filter(|it| *it < MOST_MIRRORS);
-        let nodes = given(NODES).split_once(',').filter(|(one, other)| one != other && !other.contains(','));
-        let nodes = nodes.ok_or("nodes must be the names of two nodes, with a comma between them")?;
+        let nodes = given(NODES)
+            .split_once(',')
+            .filter(|(one, other)| one != other && !other.contains(','));
+        let nodes =
+            nodes.ok_or("nodes must be the names of two nodes, with a comma between them")?;
         Ok(Self {
-            directory: directory.ok_or("directory must be a path that begins with '/'")?.to_owned(),
+            directory: directory
+                .ok_or("directory must be a path that begins with '/'")?
+                .to_owned(),
             number: number.ok_or("number must be a number from 0 to 99")?,
             nodes: [nodes.0, nodes.1].map(str::to_owned),
             bytes: size(given(SIZE))?,
@@ -66,7 +76,9 @@ impl Settings {
     pub(super) fn other_than(&self, me: &str) -> Result<&str, String> {
         match &self.nodes {
             [own, other] | [other, own] if own == me => Ok(other),
-            [one, other] => Err(format!("the mirror is between {one} and {other}, and this is {me}")),
+            [one, other] => Err(format!(
+                "the mirror is between {one} and {other}, and this is {me}"
+            )),
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::{
     call::{Call, Failure},
     cluster::Cluster,
     programs::run,
-    replicated::worker,
+    replicated::{wall_ms, worker},
     scratch::{Remembered as _, now_ms},
     wire,
 };
@@ -37,8 +37,10 @@ pub(super) fn go_on_alone(call: &Call) -> Result<OcfCode, Failure> {
     let drbd = Drbd::of(call, number.ok_or("only DRBD calls this".to_owned())?);
     while drbd.look()?.is_some_and(|it| it.link != Link::Connected) {
         if let Ok(mut cluster) = Cluster::connect(call) {
-            let record = stored_record(&cluster, &call.id).and_then(|it| rules::alone(&it, &cluster.me));
-            let record = record.ok_or("the record does not name this node as the primary".to_owned())?;
+            let record =
+                stored_record(&cluster, &call.id).and_then(|it| rules::alone(&it, &cluster.me));
+            let record =
+                record.ok_or("the record does not name this node as the primary".to_owned())?;
             if store(&mut cluster, &call.id, &record).is_ok() {
                 return Ok(PEER_IS_OUTDATED);
             }
@@ -53,14 +55,20 @@ impl Instance<'_> {
         let (mut cluster, mut volume) = (Cluster::connect(self.call)?, self.volume()?);
         let (me, other) = (cluster.me.clone(), self.settings.other_than(&cluster.me)?);
         let mut record = self.record(&mut cluster, Some(&volume))?;
-        if !self.is_promoted() && record.as_ref().is_some_and(|it| rules::is_replaced(it, volume.lineage)) {
+        if !self.is_promoted()
+            && record
+                .as_ref()
+                .is_some_and(|it| rules::is_replaced(it, volume.lineage))
+        {
             self.take_down()?;
             self.bring_up(&mut cluster)?;
             volume = self.volume()?;
         }
         let seen = self.seen()?;
+        let peer = cluster.reports().remove(other);
         if let Some(record) = &mut record {
-            self.follow(&mut cluster, record, (other, &seen))?;
+            let noted = [volume.timeline(), peer.as_ref().and_then(report::timeline)];
+            self.follow(&mut cluster, record, (other, &seen), noted)?;
         }
         let is_current = record.as_ref().is_some_and(|it| it.holds(&me));
         let mut errors = vec![self.reconnect(&mut cluster, &volume, &seen, is_current)];
@@ -69,22 +77,35 @@ impl Instance<'_> {
             errors.push(volume.remember(record));
             may_promote = rules::may_promote(record, &me, volume.lineage, &seen);
             if rules::is_first(record) && record.chooses(&me) {
-                may_promote &= self.make_first_pass(&seen)? && first_copy::are_users_stopped(&cluster.document()?, &cluster.service());
+                may_promote &= self.make_first_pass(&seen)?
+                    && first_copy::are_users_stopped(&cluster.document()?, &cluster.service());
             } else if record.system != 0 && is_current && !self.is_promoted() {
                 errors.push(self.set_aside(&mut volume));
             }
         }
         let mut bytes = 0;
         errors.push(volume.provide(self.settings.bytes).map(|it| bytes = it));
-        let peer = cluster.reports().remove(other);
-        errors.push(self.grow(&seen, bytes.min(peer.as_ref().map_or(0, report::volume_bytes))));
-        let file_system = self.is_promoted().then(|| directory::follow_flushes(&self.settings.directory, self.settings.flushes));
+        errors.push(self.grow(
+            &seen,
+            bytes.min(peer.as_ref().map_or(0, report::volume_bytes)),
+        ));
+        let file_system = self
+            .is_promoted()
+            .then(|| directory::follow_flushes(&self.settings.directory, self.settings.flushes));
         let is_apart = peer.is_some() && seen.link != Link::Connected;
-        self.state.apart_since_ms = is_apart.then(|| self.state.apart_since_ms.unwrap_or_else(now_ms));
+        self.state.apart_since_ms =
+            is_apart.then(|| self.state.apart_since_ms.unwrap_or_else(now_ms));
         let is_last = record.as_ref().is_some_and(|it| it.primary == me);
         // A primary keeps its score unless its disk has failed. Otherwise the loss of the record would stop the service.
         let has_score = may_promote || self.is_promoted() && seen.disk == Disk::UpToDate;
-        cluster.set_score(&me, Some(if has_score { SCORES[usize::from(is_last)] } else { NEVER }))?;
+        cluster.set_score(
+            &me,
+            Some(if has_score {
+                SCORES[usize::from(is_last)]
+            } else {
+                NEVER
+            }),
+        )?;
         let situation = Situation {
             settings: self.settings,
             id: &self.call.id,
@@ -98,19 +119,36 @@ impl Instance<'_> {
             peer: peer.as_ref(),
             apart_ms: self.state.apart_since_ms.map_or(0, |it| now_ms() - it),
             volume_bytes: bytes,
-            former_volumes: Vec::from_iter(volume.former.iter().filter(|it| std::path::Path::new(it).exists()).map(String::as_str)),
-            file_system: file_system.transpose()?.map(|it| report::FileSystem::of(&it)),
+            timeline: volume.timeline(),
+            former_volumes: Vec::from_iter(
+                volume
+                    .former
+                    .iter()
+                    .filter(|it| std::path::Path::new(it).exists())
+                    .map(String::as_str),
+            ),
+            file_system: file_system
+                .transpose()?
+                .map(|it| report::FileSystem::of(&it)),
             error: errors.into_iter().find_map(Result::err),
         };
         cluster.report(Some(&situation.report()))
     }
 
     /// Has the record follow DRBD. It also lets held writes go on, in case DRBD's handler has failed.
-    fn follow(&self, cluster: &mut Cluster, record: &mut Record, (other, seen): (&str, &Seen)) -> Result<(), String> {
-        let is_stuck = seen.is_frozen && seen.link != Link::Connected;
+    fn follow(
+        &self,
+        cluster: &mut Cluster,
+        record: &mut Record,
+        (other, seen): (&str, &Seen),
+        noted: [Option<u32>; 2],
+    ) -> Result<(), String> {
+        let is_stuck =
+            seen.is_frozen && seen.link != Link::Connected && seen.disk == Disk::UpToDate;
         let next = match is_stuck {
             true => rules::alone(record, &cluster.me),
-            false => rules::followed(record, &cluster.me, other, seen),
+            false => rules::followed(record, &cluster.me, other, seen)
+                .or_else(|| rules::stepped(record, &cluster.me, noted, wall_ms())),
         };
         let Some(next) = next else {
             return Ok(());
@@ -125,7 +163,13 @@ impl Instance<'_> {
     }
 
     /// Follows the other node's key and address while the copies are apart. A probe, as after a clean-up, also attaches a failed disk again.
-    fn reconnect(&self, cluster: &mut Cluster, volume: &Volume, seen: &Seen, is_current: bool) -> Result<(), String> {
+    fn reconnect(
+        &self,
+        cluster: &mut Cluster,
+        volume: &Volume,
+        seen: &Seen,
+        is_current: bool,
+    ) -> Result<(), String> {
         let is_retried = seen.disk == Disk::Absent && !self.call.is_recurring();
         if seen.link == Link::Connected && wire::is_published(cluster) && !is_retried {
             return Ok(());
@@ -135,13 +179,16 @@ impl Instance<'_> {
         match seen.link {
             _ if has_changed || is_retried => self.drbd.order(&["adjust"]),
             // The record says that this copy has no acknowledged write that the primary lacks.
-            Link::StandAlone if follows_primary => self.drbd.order(&["--", "--discard-my-data", "connect"]),
+            Link::StandAlone if follows_primary => {
+                self.drbd.order(&["--", "--discard-my-data", "connect"])
+            }
             Link::StandAlone => self.drbd.order(&["connect"]),
             Link::Connecting | Link::Connected => Ok(()),
         }
     }
 
-    /// Starts the worker once the copies are connected, which proves the tunnel and settles the size. Returns whether the pass is done.
+    /// Starts the worker once the copies are connected, which proves the tunnel and settles the size. After a boot, that is known already.
+    /// Returns whether the pass is done.
     fn make_first_pass(&mut self, seen: &Seen) -> Result<bool, String> {
         let is_working = self.state.worker.is_some_and(Process::is_alive);
         match Outcome::read(self.call) {
@@ -149,8 +196,15 @@ impl Instance<'_> {
             // A probe, as after a clean-up, has it tried again.
             Outcome::Failed(_) if self.call.is_recurring() => {}
             Outcome::Failed(_) => Outcome::None.write(self.call)?,
-            Outcome::None if is_working || seen.link != Link::Connected => {}
-            Outcome::None => self.state.worker = Some(worker::spawn_of(State::AGENT, self.call, first_copy::WORKER)?),
+            Outcome::None
+                if is_working || seen.link != Link::Connected && !seen.disk.has_data() => {}
+            Outcome::None => {
+                self.state.worker = Some(worker::spawn_of(
+                    State::AGENT,
+                    self.call,
+                    first_copy::WORKER,
+                )?)
+            }
         }
         Ok(false)
     }

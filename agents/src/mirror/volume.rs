@@ -38,6 +38,8 @@ pub(super) struct Volume {
     pub(super) lineage: u64,
     /// What the directory had before on this node has been set aside.
     pub(super) has_set_aside: bool,
+    /// The mirror is being removed, and the directory has a part of its files.
+    pub(super) is_being_released: bool,
     /// The last record of this lineage that the node has seen.
     record: Option<String>,
     /// The volumes that this one has replaced.
@@ -52,29 +54,56 @@ fn failed(verb: &str, path: &str) -> impl Fn(io::Error) -> String {
     move |error| format!("cannot {verb} {path}: {error}")
 }
 
-/// Returns the label of the file systems of a lineage.
-pub(super) fn label(lineage: u64) -> String {
-    format!("sy{lineage}")
+/// Returns the label of a mirror's file system. The names of disks can change at a boot.
+pub(super) fn label(id: &str) -> String {
+    let digest = ring::digest::digest(&ring::digest::SHA256, id.as_bytes());
+    format!("systole-{}", crate::files::hex(&digest.as_ref()[..4]))
 }
 
 /// Returns the size of a file or a device.
 pub(super) fn bytes_of(path: &str) -> Result<u64, String> {
-    File::open(path).and_then(|mut it| it.seek(SeekFrom::End(0))).map_err(failed("read", path))
+    File::open(path)
+        .and_then(|mut it| it.seek(SeekFrom::End(0)))
+        .map_err(failed("read", path))
 }
 
 /// Returns the kinds of data that a device is known to have, such as a file system or a partition table.
 pub(super) fn signatures(device: &str) -> Result<String, String> {
-    let found = run(&["wipefs", "--no-act", "--noheadings", "--output", "TYPE", device], LIMIT_S)?;
+    let found = run(
+        &[
+            "wipefs",
+            "--no-act",
+            "--noheadings",
+            "--output",
+            "TYPE",
+            device,
+        ],
+        LIMIT_S,
+    )?;
     Ok(Vec::from_iter(found.split_whitespace()).join(", "))
 }
 
 /// Returns the volume group that holds a directory, and its free bytes. Any other group may be on a disk that the nodes share.
 pub(super) fn group_below(directory: &str) -> Option<(String, u64)> {
     let mounts = host::mounts::all().into_iter();
-    let above = mounts.filter(|it| Path::new(directory).starts_with(&it.folder) && !it.source.starts_with(ocf_runner::DRBD_DEVICES));
+    let above = mounts.filter(|it| {
+        Path::new(directory).starts_with(&it.folder)
+            && !it.source.starts_with(ocf_runner::DRBD_DEVICES)
+    });
     let source = above.max_by_key(|it| it.folder.as_os_str().len())?.source;
-    let words = ["lvs", "--noheadings", "--units", "b", "--nosuffix", "--options", "vg_name,vg_free", &source];
-    let found = source.starts_with("/dev/mapper/").then(|| run(&words, LIMIT_S).ok())??;
+    let words = [
+        "lvs",
+        "--noheadings",
+        "--units",
+        "b",
+        "--nosuffix",
+        "--options",
+        "vg_name,vg_free",
+        &source,
+    ];
+    let found = source
+        .starts_with("/dev/mapper/")
+        .then(|| run(&words, LIMIT_S).ok())??;
     let (name, free) = found.trim().split_once(' ')?;
     Some((name.to_owned(), free.trim().parse().ok()?))
 }
@@ -84,43 +113,65 @@ impl Volume {
         let file = note_of(id);
         match fs::read(&file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            read => read.and_then(|it| Ok(serde_json::from_slice(&it)?)).map_err(failed("read", &file.to_string_lossy())),
+            read => read
+                .and_then(|it| Ok(serde_json::from_slice(&it)?))
+                .map_err(failed("read", &file.to_string_lossy())),
         }
     }
 
     /// Returns the volume that this node has for a directory, and the file with its note.
     pub(super) fn of_directory(directory: &str) -> Option<(Self, PathBuf)> {
-        let files = fs::read_dir(FOLDER).ok()?.filter_map(|it| it.ok()?.file_name().into_string().ok());
+        let files = fs::read_dir(FOLDER)
+            .ok()?
+            .filter_map(|it| it.ok()?.file_name().into_string().ok());
         let mut all = files.filter_map(|name| Self::noted(name.strip_suffix(".json")?).ok()?);
-        all.find(|it| it.directory == directory).map(|it| (it.clone(), note_of(&it.id)))
+        all.find(|it| it.directory == directory)
+            .map(|it| (it.clone(), note_of(&it.id)))
     }
 
     /// Chooses the place for an empty volume. It writes nothing.
-    pub(super) fn planned(id: &str, settings: &Settings, (lineage, bytes): (u64, u64), present: Option<&Self>) -> Result<Self, String> {
+    pub(super) fn planned(
+        id: &str,
+        settings: &Settings,
+        (lineage, bytes): (u64, u64),
+        present: Option<&Self>,
+    ) -> Result<Self, String> {
         let stem = format!("{id}-{lineage}");
         let group = group_below(&settings.directory);
         let logical = group.map(|(name, free)| (format!("/dev/{name}/systole-{stem}"), free));
         let (kind, path) = match (&settings.device, logical) {
             (Some(device), _) => (Kind::Named, device.clone()),
-            (None, Some((path, free))) if free >= bytes || Path::new(&path).exists() => (Kind::Logical, path),
+            (None, Some((path, free))) if free >= bytes || Path::new(&path).exists() => {
+                (Kind::Logical, path)
+            }
             (None, _) => (Kind::File, format!("{FOLDER}/{stem}.img")),
         };
-        let earlier = present.into_iter().flat_map(|it| it.former.iter().chain([&it.path]));
+        let earlier = present
+            .into_iter()
+            .flat_map(|it| it.former.iter().chain([&it.path]));
         let planned = Self {
             id: id.to_owned(),
             directory: settings.directory.clone(),
-            former: earlier.filter(|it| **it != path && Path::new(it).exists()).cloned().collect(),
+            former: earlier
+                .filter(|it| **it != path && Path::new(it).exists())
+                .cloned()
+                .collect(),
             kind,
             path,
             metadata: format!("{FOLDER}/{stem}.metadata"),
             lineage,
             has_set_aside: false,
+            is_being_released: false,
             record: None,
         };
-        if kind == Kind::Named && planned.label()? != Some(label(lineage)) {
+        if kind == Kind::Named
+            && (!planned.has_file_system()? || present.is_some_and(|it| it.lineage != lineage))
+        {
             let (device, found) = (&planned.path, signatures(&planned.path)?);
             if !found.is_empty() {
-                return Err(format!("{device} has other data ({found}). Save what you need, and then run: wipefs --all {device}"));
+                return Err(format!(
+                    "{device} has other data ({found}). Save what you need, and then run: wipefs --all {device}"
+                ));
             }
         }
         Ok(planned)
@@ -128,12 +179,22 @@ impl Volume {
 
     pub(super) fn save(&self) -> Result<(), String> {
         let (file, text) = (note_of(&self.id), serde_json::json!(self).to_string());
-        let written = host::file::replace(&file, text.as_bytes(), host::file::Options::synced(0o600));
-        written.map(drop).map_err(failed("write", &file.to_string_lossy()))
+        let written =
+            host::file::replace(&file, text.as_bytes(), host::file::Options::synced(0o600));
+        written
+            .map(drop)
+            .map_err(failed("write", &file.to_string_lossy()))
     }
 
     pub(super) fn remembered(&self) -> Option<Record> {
         self.record.as_ref()?.parse().ok()
+    }
+
+    /// Returns the step of the timeline that has been noted in this lineage.
+    pub(super) fn timeline(&self) -> Option<u32> {
+        self.remembered()
+            .filter(|it| it.lineage == self.lineage)
+            .map(|it| it.timeline)
     }
 
     /// Keeps a record beside the data, so that it can be restored after an old configuration has come back.
@@ -148,33 +209,76 @@ impl Volume {
 
     /// Returns whether DRBD's metadata can be believed. It does not notice by itself that its disk has been exchanged for an empty one.
     pub(super) fn is_intact(&self) -> Result<bool, String> {
-        Ok(Path::new(&self.metadata).exists() && self.label()?.is_some())
+        Ok(Path::new(&self.metadata).exists() && self.has_file_system()?)
+    }
+
+    /// Returns whether the volume has this mirror's file system.
+    pub(super) fn has_file_system(&self) -> Result<bool, String> {
+        Ok(self.label()? == Some(label(&self.id)))
+    }
+
+    /// Follows a device that the user has named anew.
+    pub(super) fn follow_device(&mut self, settings: &Settings) -> Result<(), String> {
+        match settings
+            .device
+            .as_ref()
+            .filter(|it| self.kind == Kind::Named && **it != self.path)
+        {
+            Some(device) => self.path.clone_from(device),
+            None => return Ok(()),
+        }
+        self.save()
     }
 
     /// Returns the label of the ext4 on the volume, if there is one.
     fn label(&self) -> Result<Option<String>, String> {
         let mut block = [0; 136];
         match File::open(&self.path).and_then(|it| it.read_exact_at(&mut block, 1024)) {
-            Err(error) if self.kind == Kind::File && matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof) => Ok(None),
+            Err(error)
+                if self.kind != Kind::Named
+                    && matches!(
+                        error.kind(),
+                        io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof
+                    ) =>
+            {
+                Ok(None)
+            }
             Err(error) => Err(failed("read", &self.path)(error)),
-            Ok(()) => Ok((block[56..58] == [0x53, 0xef]).then(|| String::from_utf8_lossy(&block[120..]).trim_end_matches('\0').to_owned())),
+            Ok(()) => Ok((block[56..58] == [0x53, 0xef]).then(|| {
+                String::from_utf8_lossy(&block[120..])
+                    .trim_end_matches('\0')
+                    .to_owned()
+            })),
         }
     }
 
     /// Makes the volume and the file for its metadata, or grows them to this size. Returns the size that the volume has.
     pub(super) fn provide(&self, bytes: u64) -> Result<u64, String> {
-        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(FOLDER);
+        let made = fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(FOLDER);
         made.map_err(failed("create", FOLDER))?;
         let (size, path) = (format!("{bytes}b"), &*self.path);
         match (self.kind, Path::new(path).exists()) {
             (Kind::File, _) => allocate(path, bytes)?,
-            (Kind::Logical, false) => _ = run(&["lvcreate", "--yes", "--size", &size, "--name", path], LIMIT_S)?,
-            (Kind::Logical, true) if bytes_of(path)? < bytes => _ = run(&["lvextend", "--size", &size, path], LIMIT_S)?,
+            (Kind::Logical, false) => {
+                _ = run(
+                    &["lvcreate", "--yes", "--size", &size, "--name", path],
+                    LIMIT_S,
+                )?
+            }
+            (Kind::Logical, true) if bytes_of(path)? < bytes => {
+                _ = run(&["lvextend", "--size", &size, path], LIMIT_S)?
+            }
             (Kind::Logical | Kind::Named, _) => {}
         }
         let present = bytes_of(path)?;
         // DRBD needs one bit for each block of 4 KiB, and a little besides.
-        allocate(&self.metadata, (present >> 15).next_multiple_of(1 << 20) + (1 << 20))?;
+        allocate(
+            &self.metadata,
+            (present >> 15).next_multiple_of(1 << 20) + (1 << 20),
+        )?;
         Ok(present)
     }
 
@@ -188,8 +292,12 @@ impl Volume {
     }
 
     pub(super) fn detach(&self) -> Result<(), String> {
-        let files = [&self.metadata].into_iter().chain((self.kind == Kind::File).then_some(&self.path));
-        files.filter_map(|it| loop_device(it)).try_for_each(|it| run(&["losetup", "--detach", &it], LIMIT_S).map(drop))
+        let files = [&self.metadata]
+            .into_iter()
+            .chain((self.kind == Kind::File).then_some(&self.path));
+        files
+            .filter_map(|it| loop_device(it))
+            .try_for_each(|it| run(&["losetup", "--detach", &it], LIMIT_S).map(drop))
     }
 
     /// Deletes the note, and the storage that the agent has made.
@@ -209,7 +317,11 @@ impl Volume {
 /// Reserves the blocks of a file, so that a full disk cannot fail a write to the mirror.
 fn allocate(path: &str, bytes: u64) -> Result<(), String> {
     let grow = || -> io::Result<bool> {
-        let file = File::options().append(true).create(true).mode(0o600).open(path)?;
+        let file = File::options()
+            .append(true)
+            .create(true)
+            .mode(0o600)
+            .open(path)?;
         let present = file.metadata()?.len();
         if present >= bytes {
             return Ok(false);
@@ -223,7 +335,8 @@ fn allocate(path: &str, bytes: u64) -> Result<(), String> {
         file.sync_all()?;
         host::file::sync_folder_of(Path::new(path)).map(|()| true)
     };
-    let has_grown = grow().map_err(|error| format!("cannot reserve {} MiB for {path}: {error}", bytes >> 20))?;
+    let has_grown = grow()
+        .map_err(|error| format!("cannot reserve {} MiB for {path}: {error}", bytes >> 20))?;
     match loop_device(path).filter(|_| has_grown) {
         Some(device) => run(&["losetup", "--set-capacity", &device], LIMIT_S).map(drop),
         None => Ok(()),
@@ -233,7 +346,10 @@ fn allocate(path: &str, bytes: u64) -> Result<(), String> {
 fn loop_device(file: &str) -> Option<String> {
     let file = fs::canonicalize(file).ok()?;
     let mut devices = fs::read_dir("/sys/block").ok()?.flatten();
-    let found = devices.find(|it| fs::read_to_string(it.path().join("loop/backing_file")).is_ok_and(|it| Path::new(it.trim_end()) == file))?;
+    let found = devices.find(|it| {
+        fs::read_to_string(it.path().join("loop/backing_file"))
+            .is_ok_and(|it| Path::new(it.trim_end()) == file)
+    })?;
     Some(format!("/dev/{}", found.file_name().display()))
 }
 
@@ -242,9 +358,17 @@ fn attach(file: &str) -> Result<String, String> {
     if let Some(device) = loop_device(file) {
         return Ok(device);
     }
-    let device = run(&["losetup", "--find", "--show", "--direct-io=on", file], LIMIT_S)?.trim().to_owned();
+    let device = run(
+        &["losetup", "--find", "--show", "--direct-io=on", file],
+        LIMIT_S,
+    )?
+    .trim()
+    .to_owned();
     // fstrim would otherwise give the reserved blocks back.
-    let limit = format!("{}/queue/discard_max_bytes", device.replace("/dev/", "/sys/block/"));
+    let limit = format!(
+        "{}/queue/discard_max_bytes",
+        device.replace("/dev/", "/sys/block/")
+    );
     fs::write(&limit, "0").map_err(failed("write", &limit))?;
     Ok(device)
 }

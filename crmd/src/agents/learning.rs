@@ -23,20 +23,36 @@ pub(super) struct Learners(Arc<Mutex<BTreeMap<String, Instant>>>);
 impl Learners {
     /// Begins a watch before the start of a known server, or before the monitor of any resource that has processes.
     pub(super) async fn before(&self, runner: &Runner, action: &Action, group: &Path) {
-        let has_processes = || std::fs::read(group.join("cgroup.procs")).is_ok_and(|it| !it.is_empty());
+        let has_processes =
+            || std::fs::read(group.join("cgroup.procs")).is_ok_and(|it| !it.is_empty());
         let is_due = match &*action.operation {
             _ if action.parameters.contains_key("CRM_meta_clone") => false,
-            "start" => !KnownProgram::named(&action.kind).packaged_units_for_same_server(None).is_empty(),
+            "start" => !KnownProgram::named(&action.kind)
+                .packaged_units_for_same_server(None)
+                .is_empty(),
             "monitor" => has_processes() && self.takes_turn(&action.resource),
             _ => false,
         };
         if !is_due {
             return;
         }
-        let program = Program::new("/proc/self/exe").args(["agent", "learn", &action.operation, &group.to_string_lossy()]);
-        let program = program.directory("/").clear_env().env("OCF_RESOURCE_INSTANCE", &action.resource).deadline(LIMIT);
+        let program = Program::new("/proc/self/exe").args([
+            "agent",
+            "learn",
+            &action.operation,
+            &group.to_string_lossy(),
+        ]);
+        let program = program
+            .directory("/")
+            .clear_env()
+            .env("OCF_RESOURCE_INSTANCE", &action.resource)
+            .deadline(LIMIT);
         let variables = runner.common_environment().into_iter();
-        if let Err(error) = variables.fold(program, |program, (name, value)| program.env(name, value)).run().await {
+        if let Err(error) = variables
+            .fold(program, |program, (name, value)| program.env(name, value))
+            .run()
+            .await
+        {
             tracing::debug!(%error, "cannot learn which files a server uses");
         }
     }

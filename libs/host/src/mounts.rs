@@ -6,7 +6,12 @@ use std::{
 };
 
 /// How the kernel writes the characters that would end a field or a line. The backslash must come last.
-const ESCAPES: [(&str, &str); 4] = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
+const ESCAPES: [(&str, &str); 4] = [
+    ("\\040", " "),
+    ("\\011", "\t"),
+    ("\\012", "\n"),
+    ("\\134", "\\"),
+];
 
 /// One mount.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +27,9 @@ pub struct Mount {
 /// Returns the mounts in the order in which they were made.
 #[must_use]
 pub fn all() -> Vec<Mount> {
-    read(&String::from_utf8_lossy(&fs::read("/proc/self/mounts").unwrap_or_default()))
+    read(&String::from_utf8_lossy(
+        &fs::read("/proc/self/mounts").unwrap_or_default(),
+    ))
 }
 
 /// Returns the topmost mount on a folder, whose path must have no link.
@@ -32,7 +39,11 @@ pub fn at(folder: &Path) -> Option<Mount> {
 }
 
 fn read(table: &str) -> Vec<Mount> {
-    let plain = |field: &str| ESCAPES.iter().fold(field.to_owned(), |it, (from, to)| it.replace(from, to));
+    let plain = |field: &str| {
+        ESCAPES
+            .iter()
+            .fold(field.to_owned(), |it, (from, to)| it.replace(from, to))
+    };
     let mounts = table.lines().filter_map(|line| {
         let mut fields = line.split(' ').map(plain);
         Some(Mount {
@@ -52,6 +63,9 @@ mod tests {
     fn a_folder_may_have_blanks_and_backslashes() {
         let mounts = read("/dev/drbd700 /srv/my\\040shop\\134040 ext4 rw,sync 0 0\n");
         assert_eq!(mounts[0].folder, Path::new("/srv/my shop\\040"));
-        assert_eq!((&*mounts[0].source, &*mounts[0].kind), ("/dev/drbd700", "ext4"));
+        assert_eq!(
+            (&*mounts[0].source, &*mounts[0].kind),
+            ("/dev/drbd700", "ext4")
+        );
     }
 }

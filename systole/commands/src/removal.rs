@@ -6,6 +6,7 @@ use crate::{
     parts::{self, IDLE_LOOKS},
     progress::Progress,
     scope::Scope,
+    service::mirrors::ending::{self, Ending},
 };
 use cib::{
     Element,
@@ -17,6 +18,7 @@ use client::{
     source::{Source, of_daemon},
     time,
 };
+use ocf_agents::mirror;
 use protocol::request::Request;
 use scheduler::view::View;
 use std::{
@@ -30,7 +32,10 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 /// The ends of the names of attributes that agents keep for a resource, by the type of the agent. Databases describe their own.
 const KEPT_BY_AGENTS: [(&str, &[&str]); 4] = [
     ("files", &[cib::notes::OF_FILES]),
-    ("mirror", &[ocf_agents::replicated::RECORD]),
+    (
+        "mirror",
+        &[ocf_agents::replicated::RECORD, mirror::RELEASED],
+    ),
     (
         "hetzner-failover-ip",
         &[cib::routes::RECORD, cib::routes::SHORTAGE],
@@ -56,11 +61,24 @@ pub(crate) fn resources(
         check_rights(source)?;
         refuse_unmanaged(&document, tops)?;
         stop(source, tops, limit)?;
+        // An earlier attempt may have left a sign of success.
+        erase_attributes(source, |name| {
+            traces.attributes.contains(name) && name.ends_with(mirror::RELEASED)
+        })?;
         release(source, &traces.to_release, tops, limit)?;
+    }
+    let stopped = source.document()?;
+    let mirrors = Ending::among(&stopped, tops);
+    for mirror in mirrors.iter().filter(|_| !source.is_file()) {
+        let view = View::of(&stopped, time::now_s());
+        if !force || mirror.check_node(&view).is_ok() {
+            mirror.check_release(&stopped, &parts::failures(&view, tops))?;
+        }
     }
     progress.now(format!("Removing {}", tops.join(", ")));
     config::change(source, |configuration| {
-        config::prune(configuration, &|e| traces.include(e))
+        config::prune(configuration, &|e| traces.include(e));
+        mirrors.iter().for_each(|it| it.confine(configuration));
     })?;
     match source.is_file() {
         true => Ok(()),
@@ -82,6 +100,9 @@ pub(crate) fn rehearse(
     config::prune(after.child_or_insert("configuration"), &|e| {
         traces.include(e)
     });
+    for mirror in Ending::among(document, tops) {
+        mirror.confine(after.child_or_insert("configuration"));
+    }
     Ok(after)
 }
 
@@ -177,7 +198,11 @@ fn release(
             top.retain_children(|set| set.id() != Some(&id));
             top.insert_child(
                 0,
-                config::set("meta_attributes", &id, &[(ocf_agents::REMOVAL, "true")]),
+                config::set(
+                    "meta_attributes",
+                    &id,
+                    &[(ocf_agents::REMOVAL, &time::now_s().to_string())],
+                ),
             );
         }
     })?;
@@ -188,15 +213,7 @@ fn release(
     loop {
         let look = scope.look(source)?;
         if look.rests || Instant::now() >= until {
-            // The files of a mirror are not in their directory before its probe has succeeded.
-            let is_mirror = |it: &&String| parts::of(&look.view, std::slice::from_ref(it)).iter().any(|it| it.agent == ocf_agents::mirror::AGENT);
-            let mirrors = Vec::from_iter(tops.iter().filter(is_mirror).cloned());
-            let why = parts::failures(&look.view, &mirrors);
-            if mirrors.is_empty() || look.rests && why.is_empty() {
-                return Ok(());
-            }
-            let text = format!("nothing was removed, because the files have not been copied out of their mirror yet{why}\nTo go on, repeat this command");
-            return Err(Failure::new(exit::UNSATISFIED, text));
+            return Ok(());
         }
         look.pause();
     }
@@ -282,6 +299,7 @@ impl Traces {
             if let Some(other) = other.filter(|other| !force && !self.ids.contains(*other))
                 && self.are_named(constraint, &["with-rsc", "first"])
                 && !config::keeps_apart(constraint)
+                && !ending::is_tie(document, constraint)
             {
                 let text = format!(
                     "nothing was removed: {other} depends on it (constraint {id}); remove {other} first, or use --force"

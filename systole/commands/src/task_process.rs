@@ -2,7 +2,11 @@
 //! goes to standard output. It has no rights but those of whoever starts it.
 
 use crate::{inspection::survey, rolling::permit::Permit};
-use client::{Failure, exit, output::{print, print_if_read}, source::Source};
+use client::{
+    Failure, exit,
+    output::{print, print_if_read},
+    source::Source,
+};
 use dashboard::commands::Command;
 use ocf_agents::{files, mirror::site::Site};
 use proto::tasks::{Message as _, Task, task::Kind};
@@ -18,9 +22,15 @@ pub(crate) fn run() -> Result<u8, Failure> {
     let source = &mut Source::from_environment()?;
     match kind {
         Kind::Inventory(asked) => print(&survey::answer(source, &asked.additions)?),
-        Kind::Directories(asked) => print(&serde_json::json!(Site::of(&asked.paths, &asked.device)).to_string()),
+        Kind::Directories(asked) => {
+            print(&serde_json::json!(Site::of(&asked.paths, &asked.device)).to_string())
+        }
         // A version is known by the digest of its text, so no character may change.
-        Kind::Files(task) => _ = print_if_read(&files::perform(&task).map_err(|text| Failure::new(exit::ERROR, text))?),
+        Kind::Files(task) => {
+            _ = print_if_read(
+                &files::perform(&task).map_err(|text| Failure::new(exit::ERROR, text))?,
+            )
+        }
         Kind::Ready(_) => {}
         Kind::Begin(order) => Permit::grant(source, order)?,
         Kind::Resume(order) => Permit::renew(source, order)?,

@@ -39,7 +39,13 @@ pub(crate) use bmc::{BmcArgs, answer_bmc};
 const PACKAGES: &[&str] = &["binutils", "debootstrap", "iproute2", "openipmi"];
 
 /// What it also needs for the plays in qemu.
-const FOR_QEMU: &[&str] = &["e2fsprogs", "openssh-client", "qemu-system-x86", "xz-utils", "zstd"];
+const FOR_QEMU: &[&str] = &[
+    "e2fsprogs",
+    "openssh-client",
+    "qemu-system-x86",
+    "xz-utils",
+    "zstd",
+];
 
 /// An error means that the suite cannot go on as planned. It says why.
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;

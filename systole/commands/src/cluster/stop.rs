@@ -44,8 +44,8 @@ impl Stop {
     pub(super) fn prepare(&self, path: &Path) -> Result<(), Failure> {
         if !self.all {
             if !self.force {
- warn_of_files(path);
-}
+                warn_of_files(path);
+            }
             return Ok(());
         }
         let mut source = Source::Live(Box::new(Daemon::connect_with(path)?));
@@ -78,9 +78,14 @@ fn warn_of_files(path: &Path) {
     let ((sender, receiver), path) = (mpsc::channel(), path.to_owned());
     thread::spawn(move || {
         let mut source = Source::Live(Box::new(Daemon::connect_with(&path).ok()?));
-        sender.send(learned::left_behind_here(&mut source).ok()?).ok()
+        sender
+            .send(learned::left_behind_here(&mut source).ok()?)
+            .ok()
     });
-    for warning in receiver.recv_timeout(Duration::from_secs(5)).unwrap_or_default() {
+    for warning in receiver
+        .recv_timeout(Duration::from_secs(5))
+        .unwrap_or_default()
+    {
         say(format_args!("Warning: {warning}"));
     }
 }

@@ -16,7 +16,10 @@ use crate::{
 };
 use cib::Element;
 use client::{agents, time};
-use ocf_agents::{files, guards::{Forecast, Guards}};
+use ocf_agents::{
+    files,
+    guards::{Forecast, Guards},
+};
 use ocf_runner::{Agent, Runner};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -208,7 +211,13 @@ impl Taker {
         Self {
             runner: agents::runner(),
             mounted: risks::mounted(needs),
-            copied: needs.iter().filter(|it| it.agent == files::AGENT).filter_map(|it| it.parameter(files::PATHS)).flat_map(files::paths).map(PathBuf::from).collect(),
+            copied: needs
+                .iter()
+                .filter(|it| it.agent == files::AGENT)
+                .filter_map(|it| it.parameter(files::PATHS))
+                .flat_map(files::paths)
+                .map(PathBuf::from)
+                .collect(),
             defaults: BTreeMap::new(),
             packaged: BTreeMap::new(),
             items: BTreeMap::new(),
@@ -440,7 +449,10 @@ impl Taker {
 
     /// Whether the cluster brings a path to the node on which a service runs.
     fn is_brought(&self, path: &Path) -> bool {
-        self.mounted.iter().chain(&self.copied).any(|folder| path.starts_with(folder))
+        self.mounted
+            .iter()
+            .chain(&self.copied)
+            .any(|folder| path.starts_with(folder))
     }
 
     pub(crate) fn ask_systemd(&self, unit: &str) -> Option<Unit> {

@@ -80,7 +80,10 @@ impl Pristine {
 
 /// Returns a sentence for each server that is on another node `after` a change, if that node lacks its present files.
 pub(crate) fn left_behind(source: &mut Source, document: &Element, after: &View) -> Vec<String> {
-    let (learned, present) = (files(source, document), instances::of(&View::of(document, time::now_s())));
+    let (learned, present) = (
+        files(source, document),
+        instances::of(&View::of(document, time::now_s())),
+    );
     let moves = Vec::from_iter(instances::of(after).into_keys().filter_map(|(id, to)| {
         let (_, from) = present.keys().find(|(running, _)| *running == id)?;
         (*from != to && learned.contains_key(&id)).then(|| (id, from.clone(), to))
@@ -116,7 +119,9 @@ pub(crate) fn left_behind_here(source: &mut Source) -> Result<Vec<String>, Failu
         return Ok(Vec::new());
     }
     let after = diagnosis::explain::suppose(document.clone(), &standby, time::now_s())?;
-    Ok(Forecast::of(&document, &after).end.map_or_else(Vec::new, |end| left_behind(source, &document, &end)))
+    Ok(Forecast::of(&document, &after)
+        .end
+        .map_or_else(Vec::new, |end| left_behind(source, &document, &end)))
 }
 
 /// A node that does not answer is left out, because a move must stay possible when its node is not well.

@@ -46,7 +46,9 @@ pub(crate) fn in_files(need: &Need, mounted: &[PathBuf]) -> Result<Vec<Remark>, 
 
 /// The folders on which the cluster mounts file systems.
 pub(crate) fn mounted(needs: &[Need]) -> Vec<PathBuf> {
-    let file_systems = needs.iter().filter(|need| need.kind() == "Filesystem" || need.agent == ocf_agents::mirror::AGENT);
+    let file_systems = needs
+        .iter()
+        .filter(|need| need.kind() == "Filesystem" || need.agent == ocf_agents::mirror::AGENT);
     Vec::from_iter(file_systems.filter_map(|need| need.paths.get("directory").cloned()))
 }
 

@@ -458,7 +458,11 @@ pub(super) fn emptying(document: &Element, node: &str) -> Result<Forecast, Failu
 }
 
 /// What would run nowhere while this node is in standby.
-pub(super) fn cost_of_emptying(document: &Element, node: &str, forecast: Forecast) -> Option<String> {
+pub(super) fn cost_of_emptying(
+    document: &Element,
+    node: &str,
+    forecast: Forecast,
+) -> Option<String> {
     let mut stops = forecast.stops;
     // A fence device is used whether or not it runs.
     stops.retain(|id| document.find_id(id).and_then(|r| r.attr("class")) != Some("stonith"));

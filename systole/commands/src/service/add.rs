@@ -4,7 +4,9 @@ use super::{
     agents, check, copies,
     first_node::FirstNode,
     list::Service,
-    locks, mirrors::{Plan, Wanted}, outline, outlook,
+    locks,
+    mirrors::{Plan, Wanted},
+    outline, outlook,
     password::Password,
     repetition, routes,
     settings::{self, PARAMETERS},
@@ -203,19 +205,37 @@ impl Add {
     }
 
     /// Adds what has the files follow the service, except for the mirrors themselves.
-    fn add_files(&self, name: &str, new: &mut Element, document: &Element, source: &mut Source) -> Result<Plan, Failure> {
+    fn add_files(
+        &self,
+        name: &str,
+        new: &mut Element,
+        document: &Element,
+        source: &mut Source,
+    ) -> Result<Plan, Failure> {
         let (wish, mut future) = (&self.wish, document.clone());
         if document.find_id(name).is_none() {
             config::merge(future.child_or_insert("configuration"), new);
         }
         let (from, flushes) = (wish.from.as_deref(), wish.flushes);
-        let plan = Plan::of(&wish.files, &Wanted { service: name, from, flushes }, &future, source)?;
+        let plan = Plan::of(
+            &wish.files,
+            &Wanted {
+                service: name,
+                from,
+                flushes,
+            },
+            &future,
+            source,
+        )?;
         config::merge(new, &plan.ties);
         if wish.files.copy.is_empty() && wish.files.copy_test.is_none() {
             return Ok(plan);
         }
-        let whole = Element::new("cib").with_child(plan.beside(future.child_or_insert("configuration")));
-        let first_node = wish.files.first_node(from.or(plan.first_node.as_deref()), &whole, name, source)?;
+        let whole =
+            Element::new("cib").with_child(plan.beside(future.child_or_insert("configuration")));
+        let first_node =
+            wish.files
+                .first_node(from.or(plan.first_node.as_deref()), &whole, name, source)?;
         wish.files.edit_copies(new, name, &first_node, &[])?;
         Ok(plan)
     }

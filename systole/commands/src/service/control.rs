@@ -232,7 +232,8 @@ impl Move {
             let text = format!(
                 "nothing was changed. {}\nTo have them follow the service: systole service set {} --copy PATH\n\
                  To move it anyway: --force. To see all differences: systole compare",
-                left.join(" "), self.name
+                left.join(" "),
+                self.name
             );
             return Err(Failure::new(exit::UNSAFE, text));
         }

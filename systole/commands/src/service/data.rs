@@ -9,8 +9,8 @@ use crate::configuration::{self as config, SERVICE};
 use cib::Element;
 use clap::Args;
 use client::{Failure, source::Source, time};
-use scheduler::view::View;
 use ocf_agents::{files, mirror};
+use scheduler::view::View;
 use std::path::Path;
 
 #[derive(Debug, Default, Args)]
@@ -44,8 +44,13 @@ fn directory(text: &str) -> Result<String, String> {
 /// A link at the end is copied as a link.
 fn copied(text: &str) -> Result<String, String> {
     let path = files::movable(text)?;
-    let real = Path::new(&path).parent().and_then(|it| it.canonicalize().ok()).zip(Path::new(&path).file_name());
-    real.map_or(Ok(path.clone()), |(folder, name)| files::movable(&folder.join(name).to_string_lossy()))
+    let real = Path::new(&path)
+        .parent()
+        .and_then(|it| it.canonicalize().ok())
+        .zip(Path::new(&path).file_name());
+    real.map_or(Ok(path.clone()), |(folder, name)| {
+        files::movable(&folder.join(name).to_string_lossy())
+    })
 }
 
 /// Returns the id of the resource that copies the files of a service.
@@ -54,19 +59,39 @@ pub(super) fn files_id(service: &str) -> String {
 }
 
 /// Fails unless a service is one resource or group, which runs on one node.
-pub(super) fn require_one_node(configuration: &Element, service: &str, option: &str) -> Result<(), Failure> {
-    let mut tops = configuration.children_named("resources").flat_map(Element::children);
+pub(super) fn require_one_node(
+    configuration: &Element,
+    service: &str,
+    option: &str,
+) -> Result<(), Failure> {
+    let mut tops = configuration
+        .children_named("resources")
+        .flat_map(Element::children);
     match tops.find(|it| it.id() == Some(service)).map(Element::name) {
         Some("primitive" | "group") => Ok(()),
-        Some(_) => Err(Failure::usage(format!("{option} is for a service that runs on one node, and {service} runs on several"))),
-        None => Err(Failure::usage(format!("{option} is for a whole service, and {service} is a part of one"))),
+        Some(_) => Err(Failure::usage(format!(
+            "{option} is for a service that runs on one node, and {service} runs on several"
+        ))),
+        None => Err(Failure::usage(format!(
+            "{option} is for a whole service, and {service} is a part of one"
+        ))),
     }
 }
 
 /// Fails if a path is inside or around another that the cluster moves or mounts. `except` is a resource whose own paths do not count.
-pub(super) fn refuse_overlap(configuration: &Element, path: &str, except: &str) -> Result<(), Failure> {
-    let primitives = configuration.descendants().filter(|it| it.name() == "primitive" && it.id() != Some(except));
-    let mut taken = primitives.flat_map(|it| diagnosis::moving_files::of_primitive(it).into_iter().map(move |path| (it, path)));
+pub(super) fn refuse_overlap(
+    configuration: &Element,
+    path: &str,
+    except: &str,
+) -> Result<(), Failure> {
+    let primitives = configuration
+        .descendants()
+        .filter(|it| it.name() == "primitive" && it.id() != Some(except));
+    let mut taken = primitives.flat_map(|it| {
+        diagnosis::moving_files::of_primitive(it)
+            .into_iter()
+            .map(move |path| (it, path))
+    });
     match taken.find(|(_, other)| Path::new(path).starts_with(other) || other.starts_with(path)) {
         Some((owner, other)) => Err(Failure::usage(format!(
             "{path} overlaps with {}, which {} already has",
@@ -79,7 +104,13 @@ pub(super) fn refuse_overlap(configuration: &Element, path: &str, except: &str) 
 
 impl Data {
     /// Adds the copied paths to a service in `configuration`, and takes `dropped` ones out. The first version is that of `first_node`.
-    pub(super) fn edit_copies(&self, configuration: &mut Element, service: &str, first_node: &str, dropped: &[String]) -> Result<(), Failure> {
+    pub(super) fn edit_copies(
+        &self,
+        configuration: &mut Element,
+        service: &str,
+        first_node: &str,
+        dropped: &[String],
+    ) -> Result<(), Failure> {
         if self.copy.is_empty() && self.copy_test.is_none() && dropped.is_empty() {
             return Ok(());
         }
@@ -87,11 +118,23 @@ impl Data {
         let id = files_id(service);
         let present = configuration.find_id(&id);
         if present.is_some_and(|it| config::agent(it) != files::AGENT) {
-            return Err(Failure::usage(format!("the configuration already has something called '{id}'")));
+            return Err(Failure::usage(format!(
+                "the configuration already has something called '{id}'"
+            )));
         }
-        let mut paths = Vec::from_iter(files::paths(present.and_then(|it| config::parameter(it, files::PATHS)).unwrap_or_default()).map(str::to_owned));
+        let mut paths = Vec::from_iter(
+            files::paths(
+                present
+                    .and_then(|it| config::parameter(it, files::PATHS))
+                    .unwrap_or_default(),
+            )
+            .map(str::to_owned),
+        );
         if let Some(path) = dropped.iter().find(|it| !paths.contains(it)) {
-            return Err(Failure::usage(format!("{path} is not among the copied paths of {service}: {}", paths.join(", "))));
+            return Err(Failure::usage(format!(
+                "{path} is not among the copied paths of {service}: {}",
+                paths.join(", ")
+            )));
         }
         paths.retain(|it| !dropped.contains(it));
         for path in &self.copy {
@@ -104,29 +147,81 @@ impl Data {
             (false, true) => return Err(Failure::usage("--copy-test needs --copy")),
             (true, true) => {
                 let record = format!("{id}{}", cib::notes::OF_FILES);
-                config::prune(configuration, &|it| ["id", "rsc", "first"].iter().any(|name| it.attr(name) == Some(&id)) || it.id() == Some(&record));
+                config::prune(configuration, &|it| {
+                    ["id", "rsc", "first"]
+                        .iter()
+                        .any(|name| it.attr(name) == Some(&id))
+                        || it.id() == Some(&record)
+                });
                 return Ok(());
             }
             (false, false) => add_copier(configuration, service, first_node),
             (true, false) => {}
         }
-        settings::put(configuration, &id, PARAMETERS, files::PATHS, Some(&paths.join(":")))?;
-        self.copy_test.iter().try_for_each(|test| settings::put(configuration, &id, PARAMETERS, files::TEST, Some(&**test).filter(|it| !it.is_empty())))
+        settings::put(
+            configuration,
+            &id,
+            PARAMETERS,
+            files::PATHS,
+            Some(&paths.join(":")),
+        )?;
+        self.copy_test.iter().try_for_each(|test| {
+            settings::put(
+                configuration,
+                &id,
+                PARAMETERS,
+                files::TEST,
+                Some(&**test).filter(|it| !it.is_empty()),
+            )
+        })
     }
 
     /// Checks the new copied paths, and returns the node whose files count first: the named one, that of the service, or this one.
-    pub(super) fn first_node(&self, named: Option<&str>, document: &Element, service: &str, source: &Source) -> Result<String, Failure> {
-        for (path, configuration) in self.copy.iter().flat_map(|it| document.children_named("configuration").map(move |all| (it, all))) {
+    pub(super) fn first_node(
+        &self,
+        named: Option<&str>,
+        document: &Element,
+        service: &str,
+        source: &Source,
+    ) -> Result<String, Failure> {
+        for (path, configuration) in self.copy.iter().flat_map(|it| {
+            document
+                .children_named("configuration")
+                .map(move |all| (it, all))
+        }) {
             refuse_overlap(configuration, path, &files_id(service))?;
         }
-        let running = super::mirrors::place(&View::of(document, time::now_s()), &(service.to_owned(), false));
-        if let Some((node, named)) = running.as_ref().zip(named).filter(|(node, named)| node != named && document.find_id(&files_id(service)).is_some() && !self.copy.is_empty()) {
-            return Err(Failure::usage(format!("a further path is copied from the service's node, which is {node} and not {named}")));
+        let running = super::mirrors::place(
+            &View::of(document, time::now_s()),
+            &(service.to_owned(), false),
+        );
+        let present = document
+            .find_id(&files_id(service))
+            .and_then(|it| config::parameter(it, files::PATHS));
+        let is_further = present.is_some_and(|known| {
+            self.copy
+                .iter()
+                .any(|it| files::paths(known).all(|known| known != it))
+        });
+        if is_further
+            && !source.is_file()
+            && (running.is_none() || named.is_some_and(|it| Some(it) != running.as_deref()))
+        {
+            return Err(Failure::usage(format!(
+                "a further path is copied from the node that runs {service}, so start it on the node that has those files"
+            )));
         }
-        let node = source.meant_node(document, named.or(running.as_deref()))?.name;
-        // A path that the first node lacks would be taken from all others, so it is more likely a slip.
-        match self.copy.iter().find(|it| node == source.own_node() && !source.is_file() && Path::new(it).symlink_metadata().is_err()) {
-            Some(path) => Err(Failure::no_such(format!("{node} has no {path}; if another node has the files, name it with --from"))),
+        let node = source
+            .meant_node(document, named.or(running.as_deref()))?
+            .name;
+        match self.copy.iter().find(|it| {
+            node == source.own_node()
+                && !source.is_file()
+                && Path::new(it).symlink_metadata().is_err()
+        }) {
+            Some(path) => Err(Failure::no_such(format!(
+                "{node} has no {path}; if another node has the files, name it with --from"
+            ))),
             None => Ok(node),
         }
     }
@@ -135,11 +230,23 @@ impl Data {
 /// The order is optional, so that adding the resource restarts nothing, and its failure never keeps the service from starting.
 fn add_copier(configuration: &mut Element, service: &str, first_node: &str) {
     let id = files_id(service);
-    let part = Part { interval: "3s".to_owned(), ..Part::new("files", files::AGENT) };
-    let copier = config::with_meta(part.primitive(&id, false), &[(SERVICE, service), ("failure-timeout", "30s")]);
+    let part = Part {
+        interval: "3s".to_owned(),
+        ..Part::new("files", files::AGENT)
+    };
+    let copier = config::with_meta(
+        part.primitive(&id, false),
+        &[(SERVICE, service), ("failure-timeout", "30s")],
+    );
     let record = files::Stamp::first(first_node, time::now_s()).to_string();
     let name = format!("{id}{}", cib::notes::OF_FILES);
-    configuration.child_or_insert("crm_config").push(config::set("cluster_property_set", &name, &[(&name, &record)]));
+    configuration
+        .child_or_insert("crm_config")
+        .push(config::set(
+            "cluster_property_set",
+            &name,
+            &[(&name, &record)],
+        ));
     configuration.child_or_insert("resources").push(copier);
     let constraints = configuration.child_or_insert("constraints");
     let wanted = [

@@ -4,10 +4,11 @@
 //! the service, and the agent makes the last pass by itself. So a command that is interrupted can be repeated, and leaves nothing stopped.
 
 mod choice;
+pub(crate) mod ending;
 
 use super::{
     data::{self, Data},
-    relations::{colocation, order},
+    relations::{self, colocation, order},
     settings::{self, PARAMETERS},
     template::Part,
 };
@@ -24,7 +25,10 @@ use bytesize::ByteSize;
 use cib::Element;
 use client::{Failure, exit, source::Source, time};
 use ocf_agents::{
-    mirror::{self, site::{SET_ASIDE, Site}},
+    mirror::{
+        self,
+        site::{SET_ASIDE, Site},
+    },
     replicated::RECORD,
 };
 use proto::tasks::{Directories, task::Kind};
@@ -63,9 +67,16 @@ struct Known<'d> {
 }
 
 fn known<'d>(document: &'d Element, service: Option<&str>) -> Vec<Known<'d>> {
-    let tops = config::section(document, "resources").filter(|it| service.is_none() || config::meta(it, SERVICE) == service);
-    let all = tops.filter_map(|top| Some(Known { clone: top.id()?, primitive: top.child("primitive")? }));
-    all.filter(|it| config::agent(it.primitive) == mirror::AGENT).collect()
+    let tops = config::section(document, "resources")
+        .filter(|it| service.is_none() || config::meta(it, SERVICE) == service);
+    let all = tops.filter_map(|top| {
+        Some(Known {
+            clone: top.id()?,
+            primitive: top.child("primitive")?,
+        })
+    });
+    all.filter(|it| config::agent(it.primitive) == mirror::AGENT)
+        .collect()
 }
 
 impl Known<'_> {
@@ -73,36 +84,69 @@ impl Known<'_> {
         config::parameter(self.primitive, name).unwrap_or_default()
     }
 
-    /// Returns the node whose plain directory still has the files.
-    fn first_node(&self, document: &Element) -> Option<String> {
+    fn record<'d>(&self, document: &'d Element) -> Option<&'d str> {
         let name = format!("{}{RECORD}", self.primitive.id()?);
         let mut pairs = config::section(document, "crm_config").flat_map(Element::children);
-        mirror::first_node(pairs.find(|it| it.attr("name") == Some(&name))?.attr("value")?)
+        pairs
+            .find(|it| it.attr("name") == Some(&name))?
+            .attr("value")
+    }
+
+    /// Returns the node whose plain directory still has the files.
+    fn first_node(&self, document: &Element) -> Option<String> {
+        mirror::first_node(self.record(document)?)
     }
 }
 
 /// Returns the ids of the clones that mirror directories of a service.
 pub(super) fn of(document: &Element, service: &str) -> Vec<String> {
-    known(document, Some(service)).iter().map(|it| it.clone.to_owned()).collect()
+    known(document, Some(service))
+        .iter()
+        .map(|it| it.clone.to_owned())
+        .collect()
 }
 
 impl Plan {
     /// `future` is the document with the service in it.
-    pub(super) fn of(data: &Data, wanted: &Wanted<'_>, future: &Element, source: &mut Source) -> Result<Self, Failure> {
+    pub(super) fn of(
+        data: &Data,
+        wanted: &Wanted<'_>,
+        future: &Element,
+        source: &mut Source,
+    ) -> Result<Self, Failure> {
         let (service, empty) = (wanted.service, || Element::new("configuration"));
-        let mut plan = Self { mirrors: empty(), ties: empty(), clones: Vec::new(), first_node: None, sentences: Vec::new() };
-        let Some(configuration) = future.child("configuration").filter(|_| !data.replicate.is_empty()) else {
+        let mut plan = Self {
+            mirrors: empty(),
+            ties: empty(),
+            clones: Vec::new(),
+            first_node: None,
+            sentences: Vec::new(),
+        };
+        let Some(configuration) = future
+            .child("configuration")
+            .filter(|_| !data.replicate.is_empty())
+        else {
             return Ok(plan);
         };
         data::require_one_node(configuration, service, "--replicate")?;
         let own = known(future, Some(service));
         let (mut new, mut leaders) = (Vec::new(), leaders(future, service));
         for directory in &data.replicate {
-            match own.iter().find(|it| it.parameter(mirror::DIRECTORY) == directory) {
+            match own
+                .iter()
+                .find(|it| it.parameter(mirror::DIRECTORY) == directory)
+            {
                 Some(begun) if !leaders.iter().any(|it| it.0 == begun.clone) => {
                     plan.first_node = begun.first_node(future).or(plan.first_node);
-                    plan.sentences.push(format!("The mirror of {directory} exists, and {service} will now use it."));
+                    plan.sentences.push(format!(
+                        "The mirror of {directory} exists, and {service} will now use it."
+                    ));
                     plan.tie(service, begun.clone, &mut leaders);
+                }
+                // The last pass is still to come.
+                Some(tied) if let Some(node) = tied.first_node(future) => {
+                    plan.first_node = Some(node);
+                    plan.clones.push(tied.clone.to_owned());
                 }
                 None if !new.contains(directory) => new.push(directory.clone()),
                 _ => {}
@@ -115,24 +159,49 @@ impl Plan {
         let nodes = nodes(data, &own, &view)?;
         let device = data.mirror_device.clone().unwrap_or_default();
         if !device.is_empty() && new.len() > 1 {
-            return Err(Failure::usage("--mirror-device is for one directory: add the others with further commands"));
+            return Err(Failure::usage(
+                "--mirror-device is for one directory: add the others with further commands",
+            ));
         }
-        let sites = ask(source, Directories { paths: new.clone(), device }, &nodes, &view)?;
+        let sites = ask(
+            source,
+            Directories {
+                paths: new.clone(),
+                device,
+            },
+            &nodes,
+            &view,
+        )?;
         let mut places = leaders.iter().cloned().chain([(service.to_owned(), false)]);
         let situation = choice::Situation {
             directories: &new,
             sites: &sites,
-            from: wanted.from.map(|it| source.meant_node(future, Some(it))).transpose()?.map(|it| it.name).or(plan.first_node.clone()),
-            bound_to: leaders.iter().find_map(|it| Some((it.0.clone(), place(&view, it)?))),
+            from: wanted
+                .from
+                .map(|it| source.meant_node(future, Some(it)))
+                .transpose()?
+                .map(|it| it.name)
+                .or(plan.first_node.clone()),
+            bound_to: leaders
+                .iter()
+                .find_map(|it| Some((it.0.clone(), place(&view, it)?))),
             running_on: places.find_map(|it| place(&view, &it)),
             own_node: source.own_node(),
             bytes: data.mirror_size,
         };
-        let (first_node, sizes) = situation.decide().map_err(|text| Failure::new(exit::CONFIG, format!("nothing was changed: {text}")))?;
+        let (first_node, sizes) = situation
+            .decide()
+            .map_err(|text| Failure::new(exit::CONFIG, format!("nothing was changed: {text}")))?;
         let mut whole = configuration.clone();
         for (directory, bytes) in new.iter().zip(sizes) {
             data::refuse_overlap(&whole, directory, "")?;
-            let parameters = [(mirror::DIRECTORY, Some(directory.clone())), (mirror::NODES, Some(nodes.join(","))), (mirror::SIZE, Some(format!("{}MiB", bytes >> 20))), (mirror::DEVICE, data.mirror_device.clone()), (mirror::FLUSHES, wanted.flushes.then(|| "true".to_owned()))];
+            let parameters = [
+                (mirror::DIRECTORY, Some(directory.clone())),
+                (mirror::NODES, Some(nodes.join(","))),
+                (mirror::SIZE, Some(format!("{}MiB", bytes >> 20))),
+                (mirror::DEVICE, data.mirror_device.clone()),
+                (mirror::FLUSHES, wanted.flushes.then(|| "true".to_owned())),
+            ];
             let (clone, made) = make(&whole, service, &parameters, (&nodes, &first_node))?;
             config::merge(&mut whole, &made);
             config::merge(&mut plan.mirrors, &made);
@@ -149,11 +218,21 @@ impl Plan {
     fn tie(&mut self, service: &str, clone: &str, leaders: &mut Vec<(String, bool)>) {
         let promoted = |constraint: Element, name| constraint.with_attr(name, "Promoted");
         let follows = leaders.first().map(|(leader, has_primary)| {
-            let constraint = promoted(colocation(clone, leader), "rsc-role").with_attr("influence", "false");
-            if *has_primary { promoted(constraint, "with-rsc-role") } else { constraint }
+            let constraint =
+                promoted(colocation(clone, leader), "rsc-role").with_attr("influence", "false");
+            if *has_primary {
+                promoted(constraint, "with-rsc-role")
+            } else {
+                constraint
+            }
         });
-        let own = [promoted(colocation(service, clone), "with-rsc-role"), order((clone, "promote"), (service, "start"))];
-        own.into_iter().chain(follows).for_each(|it| self.ties.child_or_insert("constraints").push(it));
+        let own = [
+            promoted(colocation(service, clone), "with-rsc-role"),
+            order((clone, "promote"), (service, "start")),
+        ];
+        own.into_iter()
+            .chain(follows)
+            .for_each(|it| self.ties.child_or_insert("constraints").push(it));
         leaders.push((clone.to_owned(), true));
         self.clones.push(clone.to_owned());
     }
@@ -175,29 +254,48 @@ impl Plan {
 
     /// Adds the mirrors, and waits until they have made their first pass. Nothing that runs is touched.
     pub(super) fn prepare(&self, source: &mut Source, service: &str) -> Result<(), Failure> {
-        config::change(source, |it| config::merge(it, &self.mirrors))?;
+        config::change(source, |configuration| {
+            config::prune(configuration, &|it| {
+                it.id() == Some(&ending::confinement_id(service))
+            });
+            config::merge(configuration, &self.mirrors);
+        })?;
         let Some(node) = &self.first_node else {
             return Ok(());
         };
-        let (_progress, mut untroubled) = (Progress::begin(format!("Copying the files of {service} on {node}")), Instant::now());
+        let (_progress, mut untroubled) = (
+            Progress::begin(format!("Copying the files of {service} on {node}")),
+            Instant::now(),
+        );
         loop {
             let document = source.document()?;
             let view = View::of(&document, time::now_s());
             let mut copies = diagnosis::copies::all(&document, &view);
             copies.retain(|it| self.clones.contains(&it.resource));
-            let done = copies.iter().filter(|it| it.node == *node && it.report.state != State::Copying);
+            let done = copies
+                .iter()
+                .filter(|it| it.node == *node && it.report.state != State::Copying);
             if done.count() == self.clones.len() {
                 return Ok(());
             }
-            let mut problems = in_lines(copies.iter().filter_map(|it| it.report.problem.as_ref())) + &parts::failures(&view, &self.clones);
-            if problems.is_empty() && copies.len() < 2 * self.clones.len() && config::is_idle(source, PAUSE)? {
-                problems = format!("\nThe mirror does not run on both nodes. To see why: systole explain {}", self.clones.join(" "));
+            let mut problems = in_lines(copies.iter().filter_map(|it| it.report.problem.as_ref()))
+                + &parts::failures(&view, &self.clones);
+            if problems.is_empty()
+                && copies.len() < 2 * self.clones.len()
+                && config::is_idle(source, PAUSE)?
+            {
+                problems = format!(
+                    "\nThe mirror does not run on both nodes. To see why: systole explain {}",
+                    self.clones.join(" ")
+                );
             }
             if problems.is_empty() {
                 untroubled = Instant::now();
             } else if untroubled.elapsed() >= LASTING {
                 let clone = self.clones.last().map_or("", String::as_str);
-                let text = format!("the files of {service} were not copied, and are where they were:{problems}\nTo go on afterwards, repeat this command. To give up: systole service remove {clone}");
+                let text = format!(
+                    "the files of {service} were not copied, and are where they were:{problems}\nTo go on afterwards, repeat this command. To give up: systole service remove {clone}"
+                );
                 return Err(Failure::new(exit::ERROR, text));
             }
             thread::sleep(PAUSE);
@@ -207,119 +305,240 @@ impl Plan {
     /// Unties the mirrors whose last pass has not succeeded, so that the service goes on with its plain directory. Returns whether there were any.
     pub(super) fn untie_unused(&self, source: &mut Source) -> Result<bool, Failure> {
         let document = source.document()?;
-        let unused = Vec::from_iter(known(&document, None).into_iter().filter(|it| self.clones.iter().any(|own| own == it.clone) && it.first_node(&document).is_some()).map(|it| it.clone));
+        let unused = Vec::from_iter(
+            known(&document, None)
+                .into_iter()
+                .filter(|it| {
+                    self.clones.iter().any(|own| own == it.clone)
+                        && it.first_node(&document).is_some()
+                })
+                .map(|it| it.clone),
+        );
         let goes = |it: &Element| {
-            it.id().is_some_and(|id| self.ties.find_id(id).is_some()) && ["rsc", "with-rsc", "first"].iter().any(|name| it.attr(name).is_some_and(|id| unused.contains(&id)))
+            relations::ends(it).is_some()
+                && ["rsc", "with-rsc", "first"]
+                    .iter()
+                    .any(|name| it.attr(name).is_some_and(|id| unused.contains(&id)))
         };
-        config::change(source, |configuration| config::prune(configuration, &goes)).map(|()| !unused.is_empty())
+        config::change(source, |configuration| config::prune(configuration, &goes))
+            .map(|()| !unused.is_empty())
     }
 }
 
 /// Returns the resources with which a service must run, and whether their primaries are meant.
 fn leaders(document: &Element, service: &str) -> Vec<(String, bool)> {
-    let own = config::section(document, "constraints").filter(|it| it.attr("rsc") == Some(service) && it.attr("score") == Some("INFINITY"));
-    own.filter_map(|it| Some((it.attr("with-rsc")?.to_owned(), it.attr("with-rsc-role").is_some()))).collect()
+    let own = config::section(document, "constraints")
+        .filter(|it| it.attr("rsc") == Some(service) && it.attr("score") == Some("INFINITY"));
+    own.filter_map(|it| {
+        Some((
+            it.attr("with-rsc")?.to_owned(),
+            it.attr("with-rsc-role").is_some(),
+        ))
+    })
+    .collect()
 }
 
 /// Returns the node on which a resource runs, or has its primary. A plain clone is everywhere.
 pub(super) fn place(view: &View, (id, has_primary): &(String, bool)) -> Option<String> {
     let top = &view.resources.get(view.top_of(view.find(id)?))?.id;
-    let mut nodes = Vec::from_iter(instances::of(view).into_iter().filter(|(_, it)| it.top == *top && it.is_promoted == *has_primary).map(|((_, node), _)| node));
+    let mut nodes = Vec::from_iter(
+        instances::of(view)
+            .into_iter()
+            .filter(|(_, it)| it.top == *top && it.is_promoted == *has_primary)
+            .map(|((_, node), _)| node),
+    );
     nodes.dedup();
     nodes.pop().filter(|_| nodes.is_empty())
 }
 
 /// Returns the two nodes of a service's mirrors.
 fn nodes(data: &Data, own: &[Known<'_>], view: &View) -> Result<[String; 2], Failure> {
-    let members = Vec::from_iter(view.nodes.iter().filter(|it| it.kind == NodeKind::Member).map(|it| it.name.clone()));
+    let members = Vec::from_iter(
+        view.nodes
+            .iter()
+            .filter(|it| it.kind == NodeKind::Member)
+            .map(|it| it.name.clone()),
+    );
     let nodes = match own.first() {
         _ if !data.mirror_nodes.is_empty() => data.mirror_nodes.clone(),
-        Some(mirror) => mirror.parameter(mirror::NODES).split(',').map(str::to_owned).collect(),
+        Some(mirror) => mirror
+            .parameter(mirror::NODES)
+            .split(',')
+            .map(str::to_owned)
+            .collect(),
         None => members.clone(),
     };
     match (&nodes[..], &members[..]) {
-        ([one, other], _) if one != other && nodes.iter().all(|it| members.contains(it)) => Ok([one.clone(), other.clone()]),
+        ([one, other], _) if one != other && nodes.iter().all(|it| members.contains(it)) => {
+            Ok([one.clone(), other.clone()])
+        }
         (_, [one, other, ..]) => Err(Failure::usage(format!(
             "a mirror has two copies, and its service runs only on their nodes. Choose two of {}, as in --mirror-nodes {one},{other}. \
              To let a service run on more nodes, give it a shared disk with --device",
             members.join(", ")
         ))),
-        _ => Err(Failure::usage("a mirror needs two nodes, and a witness keeps no data. To add a node: systole cluster token")),
+        _ => Err(Failure::usage(
+            "a mirror needs two nodes, and a witness keeps no data. To add a node: systole cluster token",
+        )),
     }
 }
 
-fn ask(source: &mut Source, question: Directories, nodes: &[String; 2], view: &View) -> Result<BTreeMap<String, Site>, Failure> {
-    if let Some(node) = view.nodes.iter().find(|it| nodes.contains(&it.name) && (!it.online || it.standby || it.maintenance)) {
-        return Err(Failure::new(exit::UNSATISFIED, format!("nothing was changed: a new mirror needs both of its nodes, and {} is not in service", node.name)));
+fn ask(
+    source: &mut Source,
+    question: Directories,
+    nodes: &[String; 2],
+    view: &View,
+) -> Result<BTreeMap<String, Site>, Failure> {
+    if let Some(node) = view
+        .nodes
+        .iter()
+        .find(|it| nodes.contains(&it.name) && (!it.online || it.standby || it.maintenance))
+    {
+        return Err(Failure::new(
+            exit::UNSATISFIED,
+            format!(
+                "nothing was changed: a new mirror needs both of its nodes, and {} is not in service",
+                node.name
+            ),
+        ));
     }
     let _progress = Progress::begin("Looking at the directories on both nodes");
     let outcomes = tasks::request(source, Kind::Directories(question), nodes)?;
     outcomes.check("nothing was changed")?;
     let read = |(node, text): (String, String)| Ok((node, serde_json::from_str(&text)?));
-    let sites = outcomes.done.into_iter().map(read).collect::<serde_json::Result<_>>();
-    sites.map_err(|error| Failure::new(exit::ERROR, format!("the answer of a node cannot be read: {error}")))
+    let sites = outcomes
+        .done
+        .into_iter()
+        .map(read)
+        .collect::<serde_json::Result<_>>();
+    sites.map_err(|error| {
+        Failure::new(
+            exit::ERROR,
+            format!("the answer of a node cannot be read: {error}"),
+        )
+    })
 }
 
 /// Returns the id of a new clone, and the `<configuration>` with it.
-fn make(present: &Element, service: &str, parameters: &[(&str, Option<String>)], (nodes, first_node): (&[String; 2], &str)) -> Result<(String, Element), Failure> {
-    let [clone, id] = ["mirror", "directory"].map(|role| settings::unused_id(present, &format!("{service}-{role}")));
+fn make(
+    present: &Element,
+    service: &str,
+    parameters: &[(&str, Option<String>)],
+    (nodes, first_node): (&[String; 2], &str),
+) -> Result<(String, Element), Failure> {
+    let [clone, id] = ["mirror", "directory"]
+        .map(|role| settings::unused_id(present, &format!("{service}-{role}")));
     let document = Element::new("cib").with_child(present.clone());
     let taken = known(&document, None);
-    let number = (0..mirror::MOST_MIRRORS).map(|it| it.to_string()).find(|number| taken.iter().all(|it| it.parameter(mirror::NUMBER) != number));
-    let number = number.ok_or_else(|| Failure::usage(format!("a cluster can have only {} mirrors", mirror::MOST_MIRRORS)))?;
-    let part = parameters.iter().fold(Part::new("directory", mirror::AGENT).with(mirror::NUMBER, &number), |part, (name, value)| part.with_any(name, value.as_deref()));
+    let number = (0..mirror::MOST_MIRRORS)
+        .map(|it| it.to_string())
+        .find(|number| {
+            taken
+                .iter()
+                .all(|it| it.parameter(mirror::NUMBER) != number)
+        });
+    let number = number.ok_or_else(|| {
+        Failure::usage(format!(
+            "a cluster can have only {} mirrors",
+            mirror::MOST_MIRRORS
+        ))
+    })?;
+    let part = parameters.iter().fold(
+        Part::new("directory", mirror::AGENT).with(mirror::NUMBER, &number),
+        |part, (name, value)| part.with_any(name, value.as_deref()),
+    );
     let mut primitive = part.primitive(&id, true);
     let operations = primitive.child_or_insert("operations");
     operations.retain_children(|it| it.attr("name") != Some("notify"));
     // At a removal, the probe copies the files back.
     operations.push(config::operation(&id, "monitor", "0s", 3_600));
-    let meta = [(SERVICE, service), ("promotable", "true"), ("clone-max", "2"), ("failure-timeout", "30s")];
-    let (name, record) = (format!("{id}{RECORD}"), mirror::first_record(first_node, time::now_s()).to_string());
+    let meta = [
+        (SERVICE, service),
+        ("promotable", "true"),
+        ("clone-max", "2"),
+        ("failure-timeout", "30s"),
+    ];
+    let (name, record) = (
+        format!("{id}{RECORD}"),
+        mirror::first_record(first_node, time::now_s()).to_string(),
+    );
     let section = |name, child| Element::new(name).with_child(child);
     let made = Element::new("configuration")
-        .with_child(section("crm_config", config::set("cluster_property_set", &name, &[(&name, &record)])))
-        .with_child(section("resources", config::with_meta(config::element("clone", &clone).with_child(primitive), &meta)))
+        .with_child(section(
+            "crm_config",
+            config::set("cluster_property_set", &name, &[(&name, &record)]),
+        ))
+        .with_child(section(
+            "resources",
+            config::with_meta(
+                config::element("clone", &clone).with_child(primitive),
+                &meta,
+            ),
+        ))
         .with_child(section("constraints", on_its_nodes(&clone, nodes)));
     Ok((clone, made))
 }
 
 fn on_its_nodes(clone: &str, nodes: &[String; 2]) -> Element {
-    let id = format!("{clone}{ON_ITS_NODES}");
+    only_on(&format!("{clone}{ON_ITS_NODES}"), clone, nodes)
+}
+
+/// Returns a constraint that keeps a resource off all other nodes.
+fn only_on(id: &str, resource: &str, nodes: &[String]) -> Element {
     let conditions = nodes.iter().zip(1..).map(|(node, number)| {
-        let condition = config::element("expression", &format!("{id}-{number}")).with_attr("attribute", "#uname");
-        condition.with_attr("operation", "ne").with_attr("value", node)
+        let condition = config::element("expression", &format!("{id}-{number}"))
+            .with_attr("attribute", "#uname");
+        condition
+            .with_attr("operation", "ne")
+            .with_attr("value", node)
     });
     let rule = config::element("rule", &format!("{id}-rule")).with_attr("score", "-INFINITY");
-    config::element("rsc_location", &id).with_attr("rsc", clone).with_child(conditions.fold(rule, Element::with_child))
+    config::element("rsc_location", id)
+        .with_attr("rsc", resource)
+        .with_child(conditions.fold(rule, Element::with_child))
 }
 
 /// Gives the existing mirrors of a service other nodes, one of which must have their present primary.
-pub(super) fn change_nodes(data: &Data, configuration: &mut Element, name: &str, view: &View) -> Result<(), Failure> {
+pub(super) fn change_nodes(
+    data: &Data,
+    configuration: &mut Element,
+    name: &str,
+    view: &View,
+) -> Result<(), Failure> {
     let document = Element::new("cib").with_child(configuration.clone());
-    let service = document.find_id(name).and_then(|it| config::meta(it, SERVICE)).unwrap_or(name);
+    let service = document
+        .find_id(name)
+        .and_then(|it| config::meta(it, SERVICE))
+        .unwrap_or(name);
     let (own, nodes) = (known(&document, Some(service)), nodes(data, &[], view)?);
     if own.is_empty() {
-        return Err(Failure::usage(format!("{name} has no mirror, so --mirror-nodes needs --replicate")));
+        return Err(Failure::usage(format!(
+            "{name} has no mirror, so --mirror-nodes needs --replicate"
+        )));
     }
     for mirror in own {
         if !place(view, &(mirror.clone.to_owned(), true)).is_some_and(|it| nodes.contains(&it)) {
-            return Err(Failure::new(exit::UNSAFE, format!("nothing was changed: one of the two nodes must have the primary of {}", mirror.clone)));
+            return Err(Failure::new(
+                exit::UNSAFE,
+                format!(
+                    "nothing was changed: one of the two nodes must have the primary of {}",
+                    mirror.clone
+                ),
+            ));
         }
-        settings::put(configuration, mirror.primitive.id().unwrap_or_default(), PARAMETERS, mirror::NODES, Some(&nodes.join(",")))?;
-        let (constraint, constraints) = (on_its_nodes(mirror.clone, &nodes), configuration.child_or_insert("constraints"));
+        settings::put(
+            configuration,
+            mirror.primitive.id().unwrap_or_default(),
+            PARAMETERS,
+            mirror::NODES,
+            Some(&nodes.join(",")),
+        )?;
+        let (constraint, constraints) = (
+            on_its_nodes(mirror.clone, &nodes),
+            configuration.child_or_insert("constraints"),
+        );
         constraints.retain_children(|it| it.id() != constraint.id());
         constraints.push(constraint);
     }
     Ok(())
-}
-
-/// Returns the first of these resources that is a mirror and has its newest files on a node that is away, with that node.
-pub(crate) fn out_of_reach(document: &Element, view: &View, tops: &[String]) -> Option<(String, String)> {
-    known(document, None).into_iter().filter(|it| tops.iter().any(|top| top == it.clone) && it.first_node(document).is_none()).find_map(|it| {
-        let name = format!("{}{RECORD}", it.primitive.id()?);
-        let mut pairs = config::section(document, "crm_config").flat_map(Element::children);
-        let last = ocf_agents::replicated::current_copies(pairs.find(|it| it.attr("name") == Some(&name))?.attr("value")?).into_iter().next()?;
-        let is_here = view.nodes.iter().any(|node| node.name == last && node.online && !node.maintenance);
-        (!is_here).then(|| (it.parameter(mirror::DIRECTORY).to_owned(), last))
-    })
 }

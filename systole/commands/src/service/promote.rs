@@ -14,7 +14,10 @@ use cib::{
 use clap::Args;
 use client::{Failure, exit, nodes::Node, source::Source, time};
 use diagnosis::copies;
-use ocf_agents::{mirror, replicated::{self, RECORD}};
+use ocf_agents::{
+    mirror,
+    replicated::{self, RECORD},
+};
 use scheduler::view::View;
 use serde_json::json;
 
@@ -73,7 +76,9 @@ impl Promote {
             )?);
         }
         let others = Vec::from_iter(complete.into_iter().filter(|other| *other != node));
-        let fate = match Agent::named(database.map_or(mirror::AGENT, Database::agent)).has(Capability::SetsOldDataAside) {
+        let fate = match Agent::named(database.map_or(mirror::AGENT, Database::agent))
+            .has(Capability::SetsOldDataAside)
+        {
             true => "set aside and replaced",
             false => "replaced",
         };
@@ -90,7 +95,9 @@ impl Promote {
             .child_or_insert("crm_config");
         config::prune(options, &|e| e.attr("name") == Some(&property));
         options.push(replicated::choice(id, &node, present, time::now_s()));
-        database.iter().for_each(|it| it.note_promotion(options, id, &node));
+        database
+            .iter()
+            .for_each(|it| it.note_promotion(options, id, &node));
         let order = Order::between(&source, &document, Some(after.clone()));
         self.manner.insist_on_consent(report)?;
         if !order.is_agreed(&self.manner, Some(&format!("Promote {node}?")), report)? {
@@ -115,8 +122,7 @@ impl Promote {
             .child("configuration")
             .and_then(|c| c.find_id(&self.name));
         let mut inside = resource.into_iter().flat_map(config::with_descendants);
-        let server =
-            inside.find_map(|e| {
+        let server = inside.find_map(|e| {
             let (agent, id) = (config::agent(e), e.id()?);
             let database = database::of_own_agent(&agent);
             (database.is_some() || agent == mirror::AGENT).then_some((id, database))

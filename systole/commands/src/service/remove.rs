@@ -1,7 +1,10 @@
 //! `systole service remove`: stops a service, and removes its resources, what refers to them, and what their agents have
 //! stored in the cluster. A mirrored directory becomes a plain one, and no other data on the nodes is touched.
 
-use super::{list, locks, mirrors};
+use super::{
+    list, locks,
+    mirrors::{self, ending::Ending},
+};
 use crate::{
     forecast::Goal,
     order::{Manner, Order},
@@ -20,7 +23,7 @@ use serde_json::json;
 pub(super) struct Remove {
     /// The name of the service, or of one of its mirrors.
     name: String,
-    /// Remove it even if other resources depend on it. They stop with it, and then run without it.
+    /// Remove it even if other resources depend on it. They stop with it, and then run without it. The files of a mirror whose node is away stay in their volume.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -33,9 +36,14 @@ impl Remove {
         let (mut source, name) = (Source::from_environment()?, &self.name);
         let document = source.document()?;
         let services = list::all(&document, &View::of(&document, time::now_s()));
-        let own = services.iter().find(|service| service.name == *name).map(|it| it.resources.clone());
-        let is_mirror = |service: &list::Service| mirrors::of(&document, &service.name).contains(name);
-        let Some(own) = own.or_else(|| services.iter().any(is_mirror).then(|| vec![name.clone()])) else {
+        let own = services
+            .iter()
+            .find(|service| service.name == *name)
+            .map(|it| it.resources.clone());
+        let is_mirror =
+            |service: &list::Service| mirrors::of(&document, &service.name).contains(name);
+        let Some(own) = own.or_else(|| services.iter().any(is_mirror).then(|| vec![name.clone()]))
+        else {
             let hint = suggest(name, services.iter().map(|service| service.name.as_str()));
             let is_other =
                 crate::configuration::section(&document, "resources").any(|r| r.id() == Some(name));
@@ -53,10 +61,11 @@ impl Remove {
             ));
         }
         let resources = Vec::from_iter(own.into_iter().chain(manager));
-        let away = mirrors::out_of_reach(&document, &View::of(&document, time::now_s()), &resources);
-        if let Some((directory, node)) = away.filter(|_| !self.force && !source.is_file()) {
-            let text = format!("nothing was removed: {node} is not in service, so it cannot copy the files of {directory} back from its mirror. To leave them in their volume: --force");
-            return Err(Failure::new(exit::UNSAFE, text));
+        for mirror in Ending::among(&document, &resources) {
+            if !self.force && !source.is_file() {
+                mirror.check_node(&View::of(&document, time::now_s()))?;
+            }
+            mirror.consequence().iter().for_each(|it| report.line(it));
         }
         let after = removal::rehearse(&document, &resources, self.force)?;
         let order = Order::between(&source, &document, Some(after));

@@ -3,7 +3,9 @@
 use super::{
     agents,
     check::{self, Check},
-    connections, copies, data::Data, mirrors::{self, Plan, Wanted},
+    connections, copies,
+    data::Data,
+    mirrors::{self, Plan, Wanted},
     relations::{self, Dependent, Relations},
     routes,
     server_settings::{self, Change},
@@ -110,7 +112,11 @@ impl Set {
         }
         let mut unfit = self.edit(after.child_or_insert("configuration"), &subject, &view)?;
         self.edit_check(&before, after.child_or_insert("configuration"))?;
-        self.edit_files((&source, &before), after.child_or_insert("configuration"), &view)?;
+        self.edit_files(
+            (&source, &before),
+            after.child_or_insert("configuration"),
+            &view,
+        )?;
         if self.follow_route {
             let configuration = after.child_or_insert("configuration");
             if !routes::follow(configuration, &self.name)? {
@@ -151,10 +157,11 @@ impl Set {
         order.stash = stash;
         let new_settings = Change::between(&revealed, &edited, &subject);
         new_settings.judge(&mut order, self.no_restart);
-        let stopping = order
-            .forecast
-            .iter()
-            .filter(|f| f.stops.iter().any(|id| ![check::id(&self.name), super::data::files_id(&self.name)].contains(id)));
+        let stopping = order.forecast.iter().filter(|f| {
+            f.stops
+                .iter()
+                .any(|id| ![check::id(&self.name), super::data::files_id(&self.name)].contains(id))
+        });
         order
             .checks
             .problems
@@ -196,11 +203,21 @@ impl Set {
         }
         let document = source.document()?;
         Subject::find(&document, name)?;
-        let wanted = Wanted { service: name, from: self.from.as_deref(), flushes: self.flushes };
+        let wanted = Wanted {
+            service: name,
+            from: self.from.as_deref(),
+            flushes: self.flushes,
+        };
         let plan = Plan::of(&self.files, &wanted, &document, source)?;
         plan.show(report);
         let order = Order::between(source, &document, None);
-        if plan.is_empty() || !order.is_agreed(&self.manner, Some(&format!("Mirror the files of {name}?")), report)? {
+        if plan.is_empty()
+            || !order.is_agreed(
+                &self.manner,
+                Some(&format!("Mirror the files of {name}?")),
+                report,
+            )?
+        {
             return Ok(!plan.is_empty());
         }
         plan.prepare(source, name)?;
@@ -214,19 +231,30 @@ impl Set {
             };
             Err(Failure::new(failure.code, text))
         })?;
-        report.line(&format!("{name} runs on {} with its mirror.", service.node().unwrap_or_default()));
+        report.line(&format!(
+            "{name} runs on {} with its mirror.",
+            service.node().unwrap_or_default()
+        ));
         copies::wait(source, name, limit, report).map(|()| true)
     }
 
-    fn edit_files(&self, (source, before): (&Source, &Element), configuration: &mut Element, view: &View) -> Result<(), Failure> {
+    fn edit_files(
+        &self,
+        (source, before): (&Source, &Element),
+        configuration: &mut Element,
+        view: &View,
+    ) -> Result<(), Failure> {
         if !self.files.mirror_nodes.is_empty() && self.files.replicate.is_empty() {
             mirrors::change_nodes(&self.files, configuration, &self.name, view)?;
         }
         let first_node = match self.files.copy.is_empty() {
             true => String::new(),
-            false => self.files.first_node(self.from.as_deref(), before, &self.name, source)?,
+            false => self
+                .files
+                .first_node(self.from.as_deref(), before, &self.name, source)?,
         };
-        self.files.edit_copies(configuration, &self.name, &first_node, &self.no_copy)
+        self.files
+            .edit_copies(configuration, &self.name, &first_node, &self.no_copy)
     }
 
     fn edit_check(&self, before: &Element, configuration: &mut Element) -> Result<(), Failure> {

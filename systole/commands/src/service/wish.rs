@@ -236,7 +236,9 @@ impl Wish {
             (false, false) if self.clone => Some(
                 "--clone cannot be used with --address, unless --hetzner routes that address to one of the nodes",
             ),
-            _ if !self.files.mirror_nodes.is_empty() && self.files.replicate.is_empty() => Some("--mirror-nodes needs --replicate"),
+            _ if !self.files.mirror_nodes.is_empty() && self.files.replicate.is_empty() => {
+                Some("--mirror-nodes needs --replicate")
+            }
             _ if self.clone && self.device.is_some() => {
                 Some("--clone cannot be used with --device: only one node may mount it")
             }

@@ -13,34 +13,64 @@ use std::{
 };
 
 /// Takes each node's private attributes, with their names and values.
-pub(super) fn problems(document: &Element, view: &View, attributes: &[(NodeName, String, String)], now_s: i64) -> Vec<Problem> {
+pub(super) fn problems(
+    document: &Element,
+    view: &View,
+    attributes: &[(NodeName, String, String)],
+    now_s: i64,
+) -> Vec<Problem> {
     let of_copies = attributes.iter().filter_map(|(_, name, value)| {
         view.find(name.strip_prefix(files::PROBLEM)?)?;
         let Advice { what, next } = serde_json::from_str(value).ok()?;
         Some(problem(format!("{what}."), next))
     });
-    of_copies.chain(of_writes(document, view, attributes, now_s)).collect()
+    of_copies
+        .chain(of_writes(document, view, attributes, now_s))
+        .collect()
 }
 
-fn of_writes(document: &Element, view: &View, attributes: &[(NodeName, String, String)], now_s: i64) -> Vec<Problem> {
-    let (moving, mut reading) = (LazyCell::new(|| moving_files::all(document)), LazyCell::new(|| Reading::of(document, now_s)));
+fn of_writes(
+    document: &Element,
+    view: &View,
+    attributes: &[(NodeName, String, String)],
+    now_s: i64,
+) -> Vec<Problem> {
+    let (moving, mut reading) = (
+        LazyCell::new(|| moving_files::all(document)),
+        LazyCell::new(|| Reading::of(document, now_s)),
+    );
     // By service and node: the places, and the paths that are local already.
     let mut found = BTreeMap::<(&str, &str), (BTreeSet<String>, BTreeSet<String>)>::new();
     for (node, name, value) in attributes.iter().filter(|_| view.nodes.len() > 1) {
-        let Some((id, at)) = name.strip_prefix(reads::WRITTEN).and_then(|id| Some((id, view.find(id)?))) else {
+        let Some((id, at)) = name
+            .strip_prefix(reads::WRITTEN)
+            .and_then(|id| Some((id, view.find(id)?)))
+        else {
             continue;
         };
         let (resource, top) = (&view.resources[at], &view.resources[view.top_of(at)]);
-        if !resource.running_on.iter().any(|it| view.nodes[*it].name == **node) {
+        if !resource
+            .running_on
+            .iter()
+            .any(|it| view.nodes[*it].name == **node)
+        {
             continue;
         }
         let local = moving_files::local(&mut reading, id);
         let mut written = reads::from_value(value, reads::is_state);
-        written.retain(|file| !moving.iter().chain(&local).any(|it| Path::new(file).starts_with(it)));
+        written.retain(|file| {
+            !moving
+                .iter()
+                .chain(&local)
+                .any(|it| Path::new(file).starts_with(it))
+        });
         if !written.is_empty() {
             let (places, known) = found.entry((&top.id, node)).or_default();
-            // A place around a mirror cannot be mirrored itself.
-            let is_free = |place: &Path| files::movable(&place.to_string_lossy()).is_ok() && !moving.iter().any(|it| it.starts_with(place));
+            // A place around a mirror cannot be mirrored itself, and one around a node's own files must not be.
+            let is_free = |place: &Path| {
+                files::movable(&place.to_string_lossy()).is_ok()
+                    && !moving.iter().chain(&local).any(|it| it.starts_with(place))
+            };
             places.extend(written.iter().map(|file| reads::place_of(file, is_free)));
             known.extend(local.iter().map(|it| it.display().to_string()));
         }
@@ -62,7 +92,10 @@ fn of_writes(document: &Element, view: &View, attributes: &[(NodeName, String, S
 
 /// A server chooses these names, and an administrator pastes them into a shell.
 fn quoted(path: &str) -> String {
-    match path.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:@+".contains(c)) {
+    match path
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "/._-:@+".contains(c))
+    {
         true => path.to_owned(),
         false => format!("'{}'", path.replace('\'', r"'\''")),
     }
@@ -85,20 +118,40 @@ mod tests {
             </lrm_resource></lrm_resources></lrm></node_state></status></cib>"#
         ));
         let document = document.unwrap();
-        let attributes = [("alpha".into(), format!("{}shop", reads::WRITTEN), serde_json::json!(files).to_string())];
+        let attributes = [(
+            "alpha".into(),
+            format!("{}shop", reads::WRITTEN),
+            serde_json::json!(files).to_string(),
+        )];
         let found = problems(&document, &View::of(&document, 0), &attributes, 0).into_iter();
-        found.map(|it| it.next.split(';').next().unwrap().to_owned()).collect()
+        found
+            .map(|it| it.next.split(';').next().unwrap().to_owned())
+            .collect()
     }
 
     #[test]
     fn one_command_mends_all_that_a_service_would_leave_behind() {
-        let files = ["/var/lib/shop/2027/orders.db", "/etc/shop/printers.conf", "/var/www/shop/plugins/new/x.php", "/srv/$(id)/x"];
+        let files = [
+            "/var/lib/shop/2027/orders.db",
+            "/etc/shop/printers.conf",
+            "/var/www/shop/plugins/new/x.php",
+            "/srv/$(id)/x",
+        ];
         let options = "--copy /etc/shop --replicate '/srv/$(id)' --replicate /var/lib/shop --replicate /var/www/shop/plugins";
-        assert_eq!(remedies(&files, ""), [format!("systole service set shop {options} --from alpha")]);
+        assert_eq!(
+            remedies(&files, ""),
+            [format!("systole service set shop {options} --from alpha")]
+        );
     }
 
     #[test]
     fn what_is_mirrored_or_declared_local_is_no_problem() {
-        assert_eq!(remedies(&["/var/www/shop/uploads/a.png", "/var/lib/shop/host-id"], "/var/lib/shop"), [""; 0]);
+        assert_eq!(
+            remedies(
+                &["/var/www/shop/uploads/a.png", "/var/lib/shop/host-id"],
+                "/var/lib/shop"
+            ),
+            [""; 0]
+        );
     }
 }

@@ -3,13 +3,17 @@
 use super::problems::{Problem, problem};
 use crate::unsafe_settings::UnsafeSetting;
 use cib::Element;
-use scheduler::view::View;
 use client::source::Source;
 use protocol::request::{Request, Response};
+use scheduler::view::View;
 use std::collections::BTreeMap;
 
 /// Returns a problem for each setting that some node reports.
-pub(super) fn problems(source: &mut Source, (document, view): (&Element, &View), now_s: i64) -> Vec<Problem> {
+pub(super) fn problems(
+    source: &mut Source,
+    (document, view): (&Element, &View),
+    now_s: i64,
+) -> Vec<Problem> {
     let (request, limit) = (Request::PrivateAttributes, Some(crate::reports::LIMIT));
     let answer = source.live().ok().map(|it| it.request(&request, limit));
     let Some(Ok(Response::PrivateAttributes(all))) = answer else {
@@ -36,5 +40,8 @@ pub(super) fn problems(source: &mut Source, (document, view): (&Element, &View),
             "correct that, and the node installs the guards of its units within a minute",
         )
     });
-    problems.chain(unguarded).chain(super::files::problems(document, view, &all, now_s)).collect()
+    problems
+        .chain(unguarded)
+        .chain(super::files::problems(document, view, &all, now_s))
+        .collect()
 }

@@ -43,7 +43,12 @@ pub(super) fn keep(dir: &Path, recipe: &str, make: impl FnOnce() -> Result) -> R
 
 /// Installs a release of Debian into the directory `root`, and adds `files` to it. Then runs the common setup script and `script` inside that system. The
 /// scripts can call the shell function `add` to install packages.
-pub(super) fn install(root: &Path, release: &str, files: &[(String, String)], script: &str) -> Result {
+pub(super) fn install(
+    root: &Path,
+    release: &str,
+    files: &[(String, String)],
+    script: &str,
+) -> Result {
     root::install(
         root,
         release,

@@ -167,11 +167,17 @@ fn unpack_kernel(packed: &Path, bare: &Path) -> Result {
         let start = bytes.windows(magic.len()).position(|bytes| bytes == *magic);
         Some((start?, command))
     });
-    let (start, command) = found.min().ok_or("the kernel is packed with neither xz nor zstd")?;
+    let (start, command) = found
+        .min()
+        .ok_or("the kernel is packed with neither xz nor zstd")?;
     fs::write(&stream, &bytes[start..])?;
     // zstd complains of the bytes that follow its stream.
     let script = format!("{command} <\"$0\" >\"$1\"; test -s \"$1\"");
-    output(tied("sh").args(["-c", &script]).args([&stream, bare]), BRIEF).map(drop)
+    output(
+        tied("sh").args(["-c", &script]).args([&stream, bare]),
+        BRIEF,
+    )
+    .map(drop)
 }
 
 /// A guest gets its name from the kernel's command line, and its address by that name.

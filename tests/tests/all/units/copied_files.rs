@@ -16,7 +16,10 @@ impl Shop {
         let units = super::Units(hosts);
         units.install("shop", SERVICE);
         let shop = Self(units.0);
-        shop.0.on("beta", "mkdir /etc/shop; cd /etc/shop; echo packaged >settings; touch default");
+        shop.0.on(
+            "beta",
+            "mkdir /etc/shop; cd /etc/shop; echo packaged >settings; touch default",
+        );
         shop.0.on("alpha", "mkdir /etc/shop; cd /etc/shop; echo one >settings; echo sesame >key; chown nobody key; chmod 600 key; ln -s key link");
         shop.systole("alpha", "service add shop --agent systemd:shop --copy /etc/shop --copy-test '! grep broken /etc/shop/settings' --yes --hold 0");
         shop.has("beta gamma", "one");
@@ -34,7 +37,11 @@ impl Shop {
     fn has(&self, nodes: &str, text: &str) {
         for node in nodes.split(' ') {
             let read = || self.0.sh(node, "cat /etc/shop/settings").text;
-            Wait::USUAL.until_or_show(&format!("{node} has '{text}'"), || read().trim() == text, || read() + &self.status(node));
+            Wait::USUAL.until_or_show(
+                &format!("{node} has '{text}'"),
+                || read().trim() == text,
+                || read() + &self.status(node),
+            );
         }
     }
 
@@ -43,26 +50,44 @@ impl Shop {
     }
 
     fn says(&self, node: &str, words: &str) {
-        Wait::USUAL.until_or_show(words, || self.status(node).contains(words), || self.status(node));
+        Wait::USUAL.until_or_show(
+            words,
+            || self.status(node).contains(words),
+            || self.status(node),
+        );
     }
 
     fn last_start(&self) -> String {
-        self.0.on("beta", "tail -n 1 /run/lab/started").trim().to_owned()
+        self.0
+            .on("beta", "tail -n 1 /run/lab/started")
+            .trim()
+            .to_owned()
     }
 }
 
 #[test]
 fn changes_follow_the_service_unless_they_fail_its_test_and_can_be_undone() {
-    let Some(shop) = Shop::up("copied files") else { return };
+    let Some(shop) = Shop::up("copied files") else {
+        return;
+    };
     let listing = |node| shop.0.on(node, "cd /etc/shop; stat -c '%N %U %a' *");
     assert_eq!(listing("beta"), listing("alpha"));
-    assert_has(&shop.0.on("beta", "cat /var/lib/systole/files/shop-files/set-aside-*/etc/shop/settings"), "packaged");
+    assert_has(
+        &shop.0.on(
+            "beta",
+            "cat /var/lib/systole/files/shop-files/set-aside-*/etc/shop/settings",
+        ),
+        "packaged",
+    );
     assert!(!shop.0.on("beta", "cibadmin --query").contains("sesame"));
 
     shop.edit("alpha", "two");
     shop.systole("alpha", "service move shop beta --yes --hold 0");
     assert_eq!(shop.last_start(), "two");
-    assert_has(&shop.systole("gamma", "history"), "version 2 of the files of shop: /etc/shop/settings");
+    assert_has(
+        &shop.systole("gamma", "history"),
+        "version 2 of the files of shop: /etc/shop/settings",
+    );
 
     shop.edit("beta", "broken");
     shop.says("alpha", "they fail the test");
@@ -74,17 +99,23 @@ fn changes_follow_the_service_unless_they_fail_its_test_and_can_be_undone() {
 #[test]
 #[ignore = "slow: it waits for the regular looks at the idle nodes"]
 fn an_edit_on_an_idle_node_is_kept_until_a_person_settles_it() {
-    let Some(shop) = Shop::up("edited copies") else { return };
+    let Some(shop) = Shop::up("edited copies") else {
+        return;
+    };
     shop.edit("beta", "mine");
     shop.edit("gamma", "slip");
     shop.edit("alpha", "two");
-    shop.says("alpha", "changed on beta while the service was elsewhere");
+    shop.says("alpha", "changed on beta apart from the other nodes");
     shop.systole("alpha", "service files shop --reset gamma");
     shop.has("gamma", "two");
 
     shop.systole("alpha", "service move shop beta --yes --hold 0");
     shop.0.on("beta", "touch /etc/shop/new");
-    Wait::USUAL.until_or_show("the new file arrives", || shop.0.sh("alpha", "ls /etc/shop/new").code == Some(0), || shop.status("alpha"));
+    Wait::USUAL.until_or_show(
+        "the new file arrives",
+        || shop.0.sh("alpha", "ls /etc/shop/new").code == Some(0),
+        || shop.status("alpha"),
+    );
     shop.has("beta", "mine");
     shop.has("alpha", "two");
     shop.systole("alpha", "service files shop --take beta");
@@ -95,13 +126,16 @@ fn an_edit_on_an_idle_node_is_kept_until_a_person_settles_it() {
 #[test]
 #[ignore = "slow: it stops and starts nodes"]
 fn a_node_that_was_away_catches_up_or_starts_with_older_files_that_do_not_spread() {
-    let Some(shop) = Shop::up("outdated copies") else { return };
+    let Some(shop) = Shop::up("outdated copies") else {
+        return;
+    };
     shop.systole("beta", "cluster stop");
     shop.edit("alpha", "two");
     shop.has("gamma", "two");
     shop.systole("alpha", "service stop shop --yes --hold 0");
     shop.systole("beta", "cluster start");
-    shop.0.on("alpha", "crm_resource --move --resource shop --node beta");
+    shop.0
+        .on("alpha", "crm_resource --move --resource shop --node beta");
     shop.systole("alpha", "service start shop --yes --hold 0");
     assert_eq!(shop.last_start(), "two");
 
@@ -111,9 +145,11 @@ fn a_node_that_was_away_catches_up_or_starts_with_older_files_that_do_not_spread
     shop.has("gamma", "three");
     shop.systole("alpha", "service stop shop --yes --hold 0");
     shop.systole("beta", "cluster start");
-    shop.0.on("gamma", "rm /var/lib/systole/files/shop-files/versions/*");
+    shop.0
+        .on("gamma", "rm /var/lib/systole/files/shop-files/versions/*");
     shop.systole("alpha", "cluster stop");
-    shop.0.on("beta", "crm_resource --move --resource shop --node beta");
+    shop.0
+        .on("beta", "crm_resource --move --resource shop --node beta");
     shop.systole("beta", "service start shop --yes --hold 0");
     assert_eq!(shop.last_start(), "two");
     shop.says("beta", "beta lacks the newest files of shop");

@@ -64,17 +64,34 @@ fn what_a_unit_or_an_agent_writes_is_a_problem_until_it_follows_or_is_declared_l
     units.everywhere(&format!("mkdir -p /usr/local/shop/tmp /usr/local/shop/uploads; cat >/usr/local/writer <<'END'\n{WRITER}END\nchmod +x /usr/local/writer"));
     let hosts = &units.0;
     let status = || hosts.sh("beta", "systole status").text;
-    for agent in ["systemd:shop", "ocf:heartbeat:anything binfile=/usr/local/writer"] {
-        hosts.on("alpha", &format!("systole service add shop --agent {agent} --yes --hold 0"));
+    for agent in [
+        "systemd:shop",
+        "ocf:heartbeat:anything binfile=/usr/local/writer",
+    ] {
+        hosts.on(
+            "alpha",
+            &format!("systole service add shop --agent {agent} --yes --hold 0"),
+        );
         assert!(!status().contains("LEAVE BEHIND"), "{}", status());
         let is_named = || {
             hosts.on("alpha", "touch /run/upload");
             status().contains("systole service set shop --replicate /usr/local/shop --from alpha")
         };
         Wait::USUAL.until_or_show("the upload is named", is_named, status);
-        hosts.on("alpha", "systole service set shop --meta local-files=/usr/local/shop --yes --hold 0");
+        hosts.on(
+            "alpha",
+            "systole service set shop --meta local-files=/usr/local/shop --yes --hold 0",
+        );
         assert!(!status().contains("LEAVE BEHIND"), "{}", status());
-        hosts.sh("alpha", "systole service set shop --replicate /usr/local/shop --yes").ends(64, &["Choose two of alpha, beta, gamma"]);
-        hosts.on("alpha", "systole service remove shop --yes; rm -f /run/upload");
+        hosts
+            .sh(
+                "alpha",
+                "systole service set shop --replicate /usr/local/shop --yes",
+            )
+            .ends(64, &["Choose two of alpha, beta, gamma"]);
+        hosts.on(
+            "alpha",
+            "systole service remove shop --yes; rm -f /run/upload",
+        );
     }
 }

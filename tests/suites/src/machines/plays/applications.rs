@@ -2,13 +2,7 @@
 //! their data must then survive a loss of power.
 
 use super::mirrored::{do_as_status_says, is_well, lose_power, running};
-use crate::machines::{
-    Result,
-    guest::Guest,
-    network,
-    play::Stage,
-    repeat::until,
-};
+use crate::machines::{Result, guest::Guest, network, play::Stage, repeat::until};
 
 /// The commands are run on the node that does not have the application. They get its address as `$at`, and a number as `$n`.
 struct Application {
@@ -63,10 +57,15 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result {
     cluster.join(beta, "")?;
     cluster.add_bmcs()?;
     let all = || ALL.iter().zip((131..).map(network::address));
-    let run = |client: &Guest, script: &str, (at, n)| until(script, || client.ask(&format!("at={at} n={n}; {script}")));
+    let run = |client: &Guest, script: &str, (at, n)| {
+        until(script, || client.ask(&format!("at={at} n={n}; {script}")))
+    };
     for (it, at) in all() {
         cluster.on_both(|node| node.ask(it.prepare))?;
-        alpha.types(&format!("systole service add {} --unit {} --address {at} --yes --hold 0", it.name, it.unit))?;
+        alpha.types(&format!(
+            "systole service add {} --unit {} --address {at} --yes --hold 0",
+            it.name, it.unit
+        ))?;
         run(beta, it.store, (at, 1))?;
         // The last problem may name only a part of what was written a moment ago.
         std::thread::sleep(std::time::Duration::from_secs(6));
@@ -74,12 +73,25 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result {
     }
     is_well(alpha)?;
     stage.step("loss of power", |stage| {
-        stage.same("the applications run on alpha", ALL.map(|it| running(cluster, it.name).map(|it| it.0.name).ok()), [Some("alpha"); 4]);
-        let expected = lose_power((alpha, beta), || all().try_for_each(|(it, at)| run(beta, it.store, (at, 2)).map(drop)))?;
+        stage.same(
+            "the applications run on alpha",
+            ALL.map(|it| running(cluster, it.name).map(|it| it.0.name).ok()),
+            [Some("alpha"); 4],
+        );
+        let expected = lose_power((alpha, beta), || {
+            all().try_for_each(|(it, at)| run(beta, it.store, (at, 2)).map(drop))
+        })?;
         is_well(alpha)?;
         for (it, at) in all() {
             let found = [1, 2].map(|n| alpha.attempt(&format!("at={at} n={n}; {}", it.find)).ok);
-            stage.same(&format!("{} has what it stored before and after it got its mirror", it.name), found, [true; 2]);
+            stage.same(
+                &format!(
+                    "{} has what it stored before and after it got its mirror",
+                    it.name
+                ),
+                found,
+                [true; 2],
+            );
         }
         Ok(expected)
     })

@@ -27,7 +27,13 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result {
     follow_tutorial(cluster)?;
     is_well(cluster.alpha())?;
     let customer = Customer::start();
-    let once: [(&str, Event); 5] = [("renewed certificate", renewal), ("full volume", full_volume), ("cut", cut), ("blackout", blackout), ("replaced node", replacement)];
+    let once: [(&str, Event); 5] = [
+        ("renewed certificate", renewal),
+        ("full volume", full_volume),
+        ("cut", cut),
+        ("blackout", blackout),
+        ("replaced node", replacement),
+    ];
     let losses = [("loss of power", loss_of_power as Event); LOSSES_OF_POWER];
     for (name, event) in losses[..1].iter().chain(&once).chain(&losses[1..]) {
         stage.step(name, |stage| {
@@ -36,19 +42,33 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result {
             let expected = event(stage, &customer)?;
             customer.is_served()?;
             is_well(cluster.alpha())?;
-            stage.same("no acknowledged order or upload is missing", customer.missing(before)?, [0; 0]);
+            stage.same(
+                "no acknowledged order or upload is missing",
+                customer.missing(before)?,
+                [0; 0],
+            );
             Ok(expected)
         })?;
     }
-    let what = format!("none of {} acknowledged orders and uploads is missing", customer.taken().len());
+    let what = format!(
+        "none of {} acknowledged orders and uploads is missing",
+        customer.taken().len()
+    );
     stage.same(&what, customer.missing(0)?, [0; 0]);
     Ok(())
 }
 
 /// Returns the commands of the page as they are written.
 fn commands() -> Vec<String> {
-    let blocks = TUTORIAL.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
-    String::from_iter(blocks).replace("\\\n", "").lines().map(str::to_owned).collect()
+    let blocks = TUTORIAL
+        .split("```sh\n")
+        .skip(1)
+        .filter_map(|rest| rest.split("```").next());
+    String::from_iter(blocks)
+        .replace("\\\n", "")
+        .lines()
+        .map(str::to_owned)
+        .collect()
 }
 
 /// The additions answer the commands' questions, and fit the guests' BMCs, version of PHP and speed.
@@ -64,7 +84,11 @@ fn follow_tutorial(cluster: &Cluster) -> Result {
     alpha.types(&format!("echo {} | {fence} -o cipher=3", bmc::PASSWORD))?;
     alpha.types(&format!("{database} --yes"))?;
     let php = alpha.ask("cd /lib/systemd/system; basename php*-fpm.service .service")?;
-    alpha.types(&format!("{} --yes {}", shop.replace("php8.2-fpm", &php), mirrored::FOR_GUESTS))
+    alpha.types(&format!(
+        "{} --yes {}",
+        shop.replace("php8.2-fpm", &php),
+        mirrored::FOR_GUESTS
+    ))
 }
 
 fn loss_of_power(stage: &mut Stage, customer: &Customer) -> Result<Expected> {
@@ -75,13 +99,24 @@ fn loss_of_power(stage: &mut Stage, customer: &Customer) -> Result<Expected> {
 fn renewal(stage: &mut Stage, _: &Customer) -> Result<Expected> {
     let (active, standby) = running(stage.cluster, "shop")?;
     server::issue_certificate(active, 2)?;
-    until("the other node has the certificate", || standby.ask("test -s /etc/letsencrypt/archive/shop/cert2.pem && readlink /etc/letsencrypt/live/shop/cert.pem | grep cert2"))?;
+    until("the other node has the certificate", || {
+        standby.ask("test -s /etc/letsencrypt/archive/shop/cert2.pem && readlink /etc/letsencrypt/live/shop/cert.pem | grep cert2")
+    })?;
     Ok(Expected::default())
 }
 
 fn serves_renewed_certificate(stage: &mut Stage, node: &Guest) -> Result {
-    let shown = until("TLS answers", || node.ask(&format!("curl -skv https://{}/wp-content/ 2>&1 | grep subject:", client::ADDRESS)))?;
-    stage.check("clients get the renewed certificate", shown.contains("shop-2"), shown);
+    let shown = until("TLS answers", || {
+        node.ask(&format!(
+            "curl -skv https://{}/wp-content/ 2>&1 | grep subject:",
+            client::ADDRESS
+        ))
+    })?;
+    stage.check(
+        "clients get the renewed certificate",
+        shown.contains("shop-2"),
+        shown,
+    );
     Ok(())
 }
 
@@ -90,7 +125,9 @@ fn full_volume(stage: &mut Stage, customer: &Customer) -> Result<Expected> {
     active.types(&format!("cd {DIRECTORY}; fallocate -l $(($(df --output=avail . | tail -1) - 100))K filler; cat /dev/zero >>filler; true"))?;
     mirrored::do_as_status_says(active, "% full")?;
     customer.is_served()?;
-    let grown = until("the mirror has grown", || active.ask("systole service list | grep 'of 128 MiB used'"))?;
+    let grown = until("the mirror has grown", || {
+        active.ask("systole service list | grep 'of 128 MiB used'")
+    })?;
     println!("{grown}");
     Ok(Expected::default())
 }
@@ -101,18 +138,27 @@ fn cut(stage: &mut Stage, customer: &Customer) -> Result<Expected> {
     let (boot_id, shots) = (active.boot_id()?, active.hardware.shots()?);
     customer.is_served()?;
     network::unplug(active.name)?;
-    until("the node is switched off", || ensure(active.hardware.shots()? > shots, "it runs"))?;
+    until("the node is switched off", || {
+        ensure(active.hardware.shots()? > shots, "it runs")
+    })?;
     network::plug(active.name)?;
     active.boots_after(&boot_id)?;
     serves_renewed_certificate(stage, standby)?;
-    Ok(Expected { booted: vec![active.name], fenced: vec![active.name], shot: vec![active.name] })
+    Ok(Expected {
+        booted: vec![active.name],
+        fenced: vec![active.name],
+        shot: vec![active.name],
+    })
 }
 
 fn blackout(stage: &mut Stage, _: &Customer) -> Result<Expected> {
     let cluster = stage.cluster;
     cluster.on_both(|node| node.hardware.switch_off())?;
     cluster.on_both(|node| node.hardware.switch_on())?;
-    Ok(Expected { booted: cluster.nodes.iter().map(|node| node.name).collect(), ..Expected::default() })
+    Ok(Expected {
+        booted: cluster.nodes.iter().map(|node| node.name).collect(),
+        ..Expected::default()
+    })
 }
 
 /// The service's node dies, and comes back with nothing but the packages. It follows the manual's steps for a dead node.
@@ -124,7 +170,9 @@ fn replacement(stage: &mut Stage, customer: &Customer) -> Result<Expected> {
         "rm -rf /etc/systole /var/lib/systole* /var/lib/pacemaker/*/* /var/lib/mysql.* /var/lib/mysql/* {DIRECTORY}/../.systole-set-aside \
          /etc/letsencrypt /etc/wordpress/config-* /etc/nginx/sites-*/shop"
     ))?;
-    until("the dead node is removed", || survivor.types(&format!("systole cluster leave --node {}", dead.name)))?;
+    until("the dead node is removed", || {
+        survivor.types(&format!("systole cluster leave --node {}", dead.name))
+    })?;
     dead.ask(&survivor.ask("systole cluster token 2>/dev/null")?)?;
     dead.types("systole cluster start")?;
     Ok(expected)

@@ -47,7 +47,9 @@ systemctl restart nginx"#;
 
 /// Starts the servers as their packages do.
 pub(super) fn start_packages(node: &Guest) -> Result {
-    node.types("systemctl enable --now mariadb nginx $(cd /lib/systemd/system; echo php*-fpm.service)")
+    node.types(
+        "systemctl enable --now mariadb nginx $(cd /lib/systemd/system; echo php*-fpm.service)",
+    )
 }
 
 pub(super) fn install_shop(node: &Guest) -> Result {
