@@ -172,8 +172,13 @@ pub(crate) fn watch(call: &Call, is_running: impl Fn() -> bool) -> Result<(), St
     let (began_ms, mut published, mut hears_opens) = (watch.learned.began_ms, None, true);
     while now_ms() < began_ms + 2 * EVERY_MS {
         watch.listen();
-        if scratch::read::<Learned>(&file(call)).began_ms != began_ms || !is_running() {
+        if scratch::read::<Learned>(&file(call)).began_ms != began_ms {
             break;
+        }
+        if !is_running() {
+            // Another resource may get the same id.
+            let _ = fs::remove_file(file(call));
+            return Learned::default().tell(call);
         }
         if hears_opens && now_ms() >= began_ms + watch.learned.opens_ms {
             hears_opens = false;
@@ -270,16 +275,17 @@ fn link_to(event: &FanotifyEvent) -> Option<PathBuf> {
     Some(format!("/proc/self/fd/{}", event.fd()?.as_raw_fd()).into())
 }
 
-/// Returns the present name of an open file, unless the file has been deleted.
+/// Returns the last name of an open file, if a file has that name. A program that saves often has replaced the open one by now.
 fn name_behind(link: &Path) -> Option<String> {
-    link.metadata()
-        .ok()
-        .filter(|it| it.is_file() && it.nlink() > 0)?;
-    fs::read_link(link)
+    let name = fs::read_link(link)
         .ok()?
         .into_os_string()
         .into_string()
-        .ok()
+        .ok()?;
+    let name = name.strip_suffix(" (deleted)").unwrap_or(&name);
+    fs::symlink_metadata(name)
+        .is_ok_and(|it| it.is_file())
+        .then(|| name.to_owned())
 }
 
 impl Learned {
@@ -357,6 +363,10 @@ impl Learned {
 
     fn publish(&self, call: &Call) -> Result<(), String> {
         scratch::write(&file(call), self)?;
+        self.tell(call)
+    }
+
+    fn tell(&self, call: &Call) -> Result<(), String> {
         let mut cluster = Cluster::connect(call)?;
         for (start, files) in [
             (reads::ATTRIBUTE, &self.read),

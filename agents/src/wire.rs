@@ -6,6 +6,7 @@
 
 use crate::{cluster::Cluster, programs::run};
 use std::{
+    collections::BTreeMap,
     fs::{self, File},
     net::{Ipv4Addr, SocketAddr},
     path::Path,
@@ -25,7 +26,7 @@ const TURN_S: u64 = 10;
 const LIMIT_S: u64 = 20;
 
 /// Returns a member's address inside the tunnel. The range is link-local, and is none that a cloud uses for its own services.
-pub(crate) fn address(raft_id: u64) -> Ipv4Addr {
+fn address(raft_id: u64) -> Ipv4Addr {
     let [.., high, low] = (raft_id % 2048).to_be_bytes();
     Ipv4Addr::new(169, 254, 56 + high, low)
 }
@@ -36,24 +37,46 @@ pub(crate) fn is_published(cluster: &Cluster) -> bool {
 }
 
 /// Makes the interface if it is missing, publishes its key, and leads it to the other node if that has published one. It is meant to be
-/// repeated while the other node does not answer, and then tries that node's addresses in turn.
+/// repeated while the other node does not answer, and then tries that node's addresses in turn. Returns the addresses of the two nodes
+/// inside the tunnel. A node that is no member has one that leads nowhere.
 pub(crate) fn connect(
     cluster: &mut Cluster,
     scratch_dir: &Path,
-    own: &Member,
-    other: Option<(&str, &Member)>,
-) -> Result<(), String> {
+    other: &str,
+) -> Result<[Ipv4Addr; 2], String> {
+    let members = cluster.members()?;
+    let own = members.get(&cluster.me).ok_or("this node is no member")?;
     let locked = fs::create_dir_all(scratch_dir)
         .and_then(|()| File::create(scratch_dir.join("wire.lock")))
         .and_then(|it| it.lock().map(|()| it));
     let _lock = locked.map_err(|error| format!("cannot lock the tunnel: {error}"))?;
     let key = open(own)?;
     cluster.set(ATTRIBUTE, Some(&key))?;
-    let keys = cluster.attribute(ATTRIBUTE);
-    match other.and_then(|(name, member)| Some((*keys.get(name)?, member))) {
-        Some((key, member)) => lead_to(key, member),
-        None => Ok(()),
-    }
+    let peer = cluster
+        .attribute(ATTRIBUTE)
+        .remove(other)
+        .zip(members.get(other));
+    peer.iter()
+        .try_for_each(|(key, member)| lead_to(key, member))?;
+    forget_others(&members)?;
+    Ok([own.raft_id, members.get(other).map_or(0, |it| it.raft_id)].map(address))
+}
+
+/// Removes the keys of nodes that are no longer members, and those whose address a newer key has taken.
+fn forget_others(members: &BTreeMap<String, Member>) -> Result<(), String> {
+    let is_of_member = |inside: &str| {
+        members
+            .values()
+            .any(|it| inside == format!("{}/32", address(it.raft_id)))
+    };
+    let peers = run(&["wg", "show", INTERFACE, "allowed-ips"], LIMIT_S)?;
+    let mut former = peers
+        .lines()
+        .filter_map(|it| it.split_once('\t'))
+        .filter(|(_, inside)| !is_of_member(inside));
+    former.try_for_each(|(key, _)| {
+        run(&["wg", "set", INTERFACE, "peer", key, "remove"], LIMIT_S).map(drop)
+    })
 }
 
 /// Returns the public key.
@@ -80,15 +103,20 @@ fn lead_to(key: &str, other: &Member) -> Result<(), String> {
     let host = other.addresses.get(turn % other.addresses.len().max(1));
     let endpoint = SocketAddr::new(*host.ok_or("the other node has no address")?, PORT).to_string();
     let inside = format!("{}/32", address(other.raft_id));
-    let peers = run(&["wg", "show", INTERFACE, "allowed-ips"], LIMIT_S)?;
-    let mut words = vec!["wg", "set", INTERFACE];
-    for (former, addresses) in peers.lines().filter_map(|it| it.split_once('\t')) {
-        if former != key && addresses.split(' ').any(|it| it == inside) {
-            words.extend(["peer", former, "remove"]);
-        }
-    }
-    words.extend(["peer", key, "endpoint", &endpoint, "allowed-ips", &inside]);
-    run(&words, LIMIT_S)?;
+    run(
+        &[
+            "wg",
+            "set",
+            INTERFACE,
+            "peer",
+            key,
+            "endpoint",
+            &endpoint,
+            "allowed-ips",
+            &inside,
+        ],
+        LIMIT_S,
+    )?;
     run(
         &["ip", "route", "replace", &inside, "dev", INTERFACE],
         LIMIT_S,

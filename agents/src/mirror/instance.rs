@@ -226,23 +226,14 @@ impl<'i> Instance<'i> {
 
     /// Opens the tunnel, and writes DRBD's configuration. Returns whether that has changed.
     pub(super) fn configure(&self, cluster: &mut Cluster, volume: &Volume) -> Result<bool, String> {
-        let (members, name) = (cluster.members()?, self.settings.other_than(&cluster.me)?);
-        let (own, other) = (
-            members.get(&cluster.me).ok_or("this node is no member")?,
-            members.get(name),
-        );
-        wire::connect(
-            cluster,
-            &self.call.scratch_dir,
-            own,
-            other.map(|it| (name, it)),
-        )?;
+        let other = self.settings.other_than(&cluster.me)?;
+        let addresses = wire::connect(cluster, &self.call.scratch_dir, other)?;
         let [disk, metadata] = volume.attach()?;
         self.drbd.configure(&Layout {
             disk,
             metadata,
             lineage: volume.lineage,
-            addresses: [own.raft_id, other.map_or(0, |it| it.raft_id)].map(wire::address),
+            addresses,
         })
     }
 

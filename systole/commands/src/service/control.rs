@@ -1,7 +1,7 @@
 //! `systole service start`, `stop`, `restart`, `move` and `cleanup`: each makes the change that `crm_resource` would, waits for
 //! its effect and says what it was. They also take any other resource.
 
-use super::{in_place, routes, subject::Subject};
+use super::{data, in_place, routes, subject::Subject};
 use crate::{
     configuration as config,
     forecast::{Forecast, Goal},
@@ -89,7 +89,9 @@ impl Switch {
         // A route stops with its group, so that any tool can start both again.
         let configuration = document.child("configuration").filter(|_| !starts);
         let following = configuration.map(|it| routes::detached(it, &self.name));
-        let following = following.unwrap_or_default();
+        let mut following = following.unwrap_or_default();
+        // So do the copied files, which must be started in the same step as their service.
+        following.extend(configuration.and_then(|it| data::copier_of(it, &self.name)));
         let ids = subject.ids.iter().filter(|id| !following.contains(id));
         let steps = ids.map(|id| set_role(id, role));
         let goal = |view: &View| match starts {

@@ -58,6 +58,15 @@ pub(super) fn files_id(service: &str) -> String {
     format!("{service}-files")
 }
 
+/// Returns that id, if the service has such a resource.
+pub(super) fn copier_of(configuration: &Element, service: &str) -> Option<String> {
+    Some(files_id(service)).filter(|id| {
+        configuration
+            .find_id(id)
+            .is_some_and(|it| config::agent(it) == files::AGENT)
+    })
+}
+
 /// Fails unless a service is one resource or group, which runs on one node.
 pub(super) fn require_one_node(
     configuration: &Element,

@@ -2,6 +2,7 @@
 
 use tests::{Wait, assert_has, executable, hosts::Hosts};
 
+const AGENT: &str = include_str!("../../../../agents/ocf/systole/files");
 /// Logs the settings with which it starts.
 const SERVICE: &str = "[Service]\nExecStartPre=/bin/sh -c 'cat /etc/shop/settings >>/run/lab/started'\nExecStart=/bin/sleep 4711\n";
 
@@ -10,7 +11,11 @@ struct Shop(Hosts);
 impl Shop {
     /// The service runs on alpha. beta has other files at first, and gamma has none.
     fn up(test: &str) -> Option<Self> {
-        let hosts = Hosts::boot(test, &executable(test)?, &[])?;
+        let hosts = Hosts::boot(
+            test,
+            &executable(test)?,
+            &[("lib/ocf/resource.d/systole/files", AGENT, 0o755)],
+        )?;
         hosts.form_cluster("files");
         hosts.configure("");
         let units = super::Units(hosts);

@@ -72,7 +72,11 @@ fn what_a_unit_or_an_agent_writes_is_a_problem_until_it_follows_or_is_declared_l
             "alpha",
             &format!("systole service add shop --agent {agent} --yes --hold 0"),
         );
-        assert!(!status().contains("LEAVE BEHIND"), "{}", status());
+        Wait::USUAL.until_or_show(
+            "nothing is named",
+            || !status().contains("LEAVE BEHIND"),
+            status,
+        );
         let is_named = || {
             hosts.on("alpha", "touch /run/upload");
             status().contains("systole service set shop --replicate /usr/local/shop --from alpha")

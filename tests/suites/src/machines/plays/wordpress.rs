@@ -16,6 +16,8 @@ use client::Customer;
 
 const TUTORIAL: &str = include_str!("../../../../../docs/application.md");
 const DIRECTORY: &str = "/var/lib/wordpress/wp-content";
+/// A new node needs this file for the fence device.
+const BMC_PASSWORD: &str = "/etc/systole/secrets/ipmi.password";
 const LOSSES_OF_POWER: usize = 10;
 
 type Event = fn(&mut Stage, &Customer) -> Result<Expected>;
@@ -174,7 +176,11 @@ fn replacement(stage: &mut Stage, customer: &Customer) -> Result<Expected> {
         survivor.types(&format!("systole cluster leave --node {}", dead.name))
     })?;
     dead.ask(&survivor.ask("systole cluster token 2>/dev/null")?)?;
-    dead.types("systole cluster start")?;
+    dead.types("systemctl enable systole; systole cluster start")?;
+    let password = survivor.ask(&format!("cat {BMC_PASSWORD}"))?;
+    dead.ask(&format!(
+        "umask 077; mkdir -p $(dirname {BMC_PASSWORD}); echo {password} >{BMC_PASSWORD}; sync"
+    ))?;
     Ok(expected)
 }
 
