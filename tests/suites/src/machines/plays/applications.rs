@@ -36,7 +36,7 @@ const ALL: [Application; 4] = [
         unit: "cups",
         prepare: "printf 'Port 631\\nListen /run/cups/cups.sock\\nServerAlias *\\nDirtyCleanInterval 0\\nIdleExitTimeout 0\\n<Location />\\nAllow all\\n</Location>\\n\
                   <Policy default>\\n<Limit All>\\nOrder deny,allow\\n</Limit>\\n</Policy>\\n' >/etc/cups/cupsd.conf",
-        store: "lpadmin -h $at -p paper -v file:/dev/null && cupsaccept -h $at paper && echo page | lp -h $at -d paper -H hold -U user$n",
+        store: "{ [ $n = 2 ] || { lpadmin -h $at -p paper -v file:/dev/null && cupsaccept -h $at paper; }; } && echo page | lp -h $at -d paper -H hold -U user$n",
         find: "lpstat -h $at -U user$n -o paper | grep user$n",
     },
     Application {
@@ -80,6 +80,10 @@ pub(in crate::machines) fn play(stage: &mut Stage) -> Result {
         );
         let expected = lose_power((alpha, beta), || {
             all().try_for_each(|(it, at)| run(beta, it.store, (at, 2)).map(drop))
+        })?;
+        // CUPS also notes its jobs in its configuration, and the last such change may not have been copied.
+        until("the lost node has the newest files", || {
+            beta.types("systole service files print --reset alpha")
         })?;
         is_well(alpha)?;
         for (it, at) in all() {
