@@ -18,8 +18,8 @@ const LOCAL_FOLDER: &str = "/usr/local";
 const STATE_FOLDERS: &str = "/var/lib /var/mail /var/spool";
 /// Folders of these names have logs and caches, wherever they are.
 const PASSING_FOLDERS: &str = "__pycache__ .cache cache log logs pid run temp tmp";
-/// The endings of logs and locks, and of the tables that a mail server compiles on each host.
-const PASSING_ENDINGS: &str = ".lock .log .out .pid /aliases.db";
+/// The endings of logs and locks, and of the files that a mail server or Tomcat compiles on each host.
+const PASSING_ENDINGS: &str = ".lock .log .out .pid /aliases.db /catalina.policy";
 /// The files in `/etc` that describe the host.
 const OF_HOST: &str = "default/locale environment fstab gai.conf group gshadow host.conf hostname hosts ld.so.cache locale.conf \
     localtime login.defs machine-id mailname nsswitch.conf passwd resolv.conf shadow timezone";
