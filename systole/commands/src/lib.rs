@@ -25,6 +25,7 @@ mod last_copy;
 mod merge;
 pub mod migrate;
 mod migration_bans;
+mod mirrors;
 pub mod node;
 pub mod ocf;
 mod order;

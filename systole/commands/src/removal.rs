@@ -3,10 +3,10 @@
 use crate::{
     configuration as config,
     inspection::database,
+    mirrors::ending::{self, Ending},
     parts::{self, IDLE_LOOKS},
     progress::Progress,
     scope::Scope,
-    service::mirrors::ending::{self, Ending},
 };
 use cib::{
     Element,

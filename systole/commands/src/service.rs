@@ -15,7 +15,7 @@ mod first_node;
 mod in_place;
 mod list;
 mod locks;
-pub(crate) mod mirrors;
+mod mirrors;
 mod outline;
 mod outlook;
 mod password;

@@ -29,7 +29,7 @@ pub(super) fn wait(
     let (until, mut untroubled) = (Instant::now() + limit, Instant::now());
     loop {
         let document = source.document()?;
-        let mirrors = super::mirrors::of(&document, name);
+        let mirrors = crate::mirrors::of(&document, name);
         let mut all = copies::all(&document, &View::of(&document, time::now_s()));
         all.retain(|copy| copy.resource == name || mirrors.contains(&copy.resource));
         all.retain(|copy| copy.report.state != State::Primary);

@@ -4,7 +4,6 @@
 //! the service, and the agent makes the last pass by itself. So a command that is interrupted can be repeated, and leaves nothing stopped.
 
 mod choice;
-pub(crate) mod ending;
 
 use super::{
     data::{self, Data},
@@ -15,6 +14,7 @@ use super::{
 use crate::{
     configuration::{self as config, SERVICE},
     instances,
+    mirrors::{Known, ending, known, only_on},
     order::copies::in_lines,
     parts::{self, LASTING, PAUSE},
     progress::Progress,
@@ -58,52 +58,6 @@ pub(super) struct Wanted<'w> {
     pub(super) service: &'w str,
     pub(super) from: Option<&'w str>,
     pub(super) flushes: bool,
-}
-
-/// A mirror in the configuration.
-struct Known<'d> {
-    clone: &'d str,
-    primitive: &'d Element,
-}
-
-fn known<'d>(document: &'d Element, service: Option<&str>) -> Vec<Known<'d>> {
-    let tops = config::section(document, "resources")
-        .filter(|it| service.is_none() || config::meta(it, SERVICE) == service);
-    let all = tops.filter_map(|top| {
-        Some(Known {
-            clone: top.id()?,
-            primitive: top.child("primitive")?,
-        })
-    });
-    all.filter(|it| config::agent(it.primitive) == mirror::AGENT)
-        .collect()
-}
-
-impl Known<'_> {
-    fn parameter(&self, name: &str) -> &str {
-        config::parameter(self.primitive, name).unwrap_or_default()
-    }
-
-    fn record<'d>(&self, document: &'d Element) -> Option<&'d str> {
-        let name = format!("{}{RECORD}", self.primitive.id()?);
-        let mut pairs = config::section(document, "crm_config").flat_map(Element::children);
-        pairs
-            .find(|it| it.attr("name") == Some(&name))?
-            .attr("value")
-    }
-
-    /// Returns the node whose plain directory still has the files.
-    fn first_node(&self, document: &Element) -> Option<String> {
-        mirror::first_node(self.record(document)?)
-    }
-}
-
-/// Returns the ids of the clones that mirror directories of a service.
-pub(super) fn of(document: &Element, service: &str) -> Vec<String> {
-    known(document, Some(service))
-        .iter()
-        .map(|it| it.clone.to_owned())
-        .collect()
 }
 
 impl Plan {
@@ -481,21 +435,6 @@ fn make(
 
 fn on_its_nodes(clone: &str, nodes: &[String; 2]) -> Element {
     only_on(&format!("{clone}{ON_ITS_NODES}"), clone, nodes)
-}
-
-/// Returns a constraint that keeps a resource off all other nodes.
-fn only_on(id: &str, resource: &str, nodes: &[String]) -> Element {
-    let conditions = nodes.iter().zip(1..).map(|(node, number)| {
-        let condition = config::element("expression", &format!("{id}-{number}"))
-            .with_attr("attribute", "#uname");
-        condition
-            .with_attr("operation", "ne")
-            .with_attr("value", node)
-    });
-    let rule = config::element("rule", &format!("{id}-rule")).with_attr("score", "-INFINITY");
-    config::element("rsc_location", id)
-        .with_attr("rsc", resource)
-        .with_child(conditions.fold(rule, Element::with_child))
 }
 
 /// Gives the existing mirrors of a service other nodes, one of which must have their present primary.

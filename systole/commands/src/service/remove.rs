@@ -1,12 +1,10 @@
 //! `systole service remove`: stops a service, and removes its resources, what refers to them, and what their agents have
 //! stored in the cluster. A mirrored directory becomes a plain one, and no other data on the nodes is touched.
 
-use super::{
-    list, locks,
-    mirrors::{self, ending::Ending},
-};
+use super::{list, locks};
 use crate::{
     forecast::Goal,
+    mirrors::{self, ending::Ending},
     order::{Manner, Order},
     removal,
     report::Report,

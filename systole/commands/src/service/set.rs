@@ -224,7 +224,7 @@ impl Set {
         config::change(source, |it| config::merge(it, &plan.ties))?;
         report.set("changed", json!(true));
         let service = super::add::wait(source, name, limit).or_else(|failure| {
-            let why = crate::parts::failures(&View::of(&source.document()?, time::now_s()), &mirrors::of(&source.document()?, name));
+            let why = crate::parts::failures(&View::of(&source.document()?, time::now_s()), &crate::mirrors::of(&source.document()?, name));
             let text = match failure.code == exit::ERROR && !why.is_empty() && plan.untie_unused(source)? {
                 true => format!("the last pass of the copy has failed, so {name} goes on with its plain directory{why}"),
                 false => format!("{name} does not run yet{why}\nTo see why: systole status"),

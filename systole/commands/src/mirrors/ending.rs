@@ -2,10 +2,7 @@
 //! with them.
 
 use super::{known, only_on};
-use crate::{
-    configuration::{self as config, SERVICE},
-    service::relations,
-};
+use crate::configuration::{self as config, SERVICE};
 use cib::Element;
 use client::{Failure, exit, nodes};
 use ocf_agents::{mirror, replicated};
@@ -22,7 +19,7 @@ pub(crate) struct Ending {
 }
 
 /// Returns the id of the constraint that keeps a service with the files of its former mirror.
-pub(super) fn confinement_id(service: &str) -> String {
+pub(crate) fn confinement_id(service: &str) -> String {
     format!("{service}-with-its-files")
 }
 
@@ -34,9 +31,12 @@ pub(crate) fn is_tie(document: &Element, constraint: &Element) -> bool {
             SERVICE,
         )
     };
-    relations::ends(constraint).is_some_and(|(own, other)| {
-        service(own).is_some_and(|it| super::of(document, it).iter().any(|it| it == other))
-    })
+    let ends = |own, other| constraint.attr(own).zip(constraint.attr(other));
+    ends("rsc", "with-rsc")
+        .or(ends("then", "first"))
+        .is_some_and(|(own, other)| {
+            service(own).is_some_and(|it| super::of(document, it).iter().any(|it| it == other))
+        })
 }
 
 impl Ending {
