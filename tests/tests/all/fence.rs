@@ -732,8 +732,10 @@ fn an_unfencing_waits_for_a_fencing_daemon_that_is_starting() {
     cluster.configure(&(device + WEB), "");
     cluster.rest();
     for node in NODES {
+        // An order that still reaches the dying daemon rightly fails, so its last thread must have ended.
         let restart_late = "cd /run/systole && supervisor=$(cat supervise.lock) && kill -STOP $supervisor && \
-            kill -KILL $(cat stonithd.lock) && (setsid sh -c \"sleep 2; kill -CONT $supervisor\" >/dev/null 2>&1 &)";
+            daemon=$(cat stonithd.lock) && kill -KILL $daemon && \
+            until [ $(grep -c -e '^State:.Z' -e '^Threads:.1$' /proc/$daemon/status) = 2 ]; do sleep 0.01; done && (setsid sh -c \"sleep 2; kill -CONT $supervisor\" >/dev/null 2>&1 &)";
         cluster.on(node, restart_late);
         cluster.on(other(node), &format!("stonith_admin --unfence {node}"));
     }
