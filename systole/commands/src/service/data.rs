@@ -6,7 +6,7 @@ use super::{
     template::{self, Part},
 };
 use crate::configuration::{self as config, SERVICE};
-use cib::Element;
+use cib::{Element, options::resource::FAILURE_TIMEOUT};
 use clap::Args;
 use client::{Failure, source::Source, time};
 use ocf_agents::{files, mirror};
@@ -245,7 +245,7 @@ fn add_copier(configuration: &mut Element, service: &str, first_node: &str) {
     };
     let copier = config::with_meta(
         part.primitive(&id, false),
-        &[(SERVICE, service), ("failure-timeout", "30s")],
+        &[(SERVICE, service), (FAILURE_TIMEOUT.name, "30s")],
     );
     let record = files::Stamp::first(first_node, time::now_s()).to_string();
     let name = format!("{id}{}", cib::notes::OF_FILES);

@@ -22,7 +22,13 @@ use crate::{
     tasks,
 };
 use bytesize::ByteSize;
-use cib::Element;
+use cib::{
+    Element,
+    options::{
+        clone::{CLONE_MAX, PROMOTABLE},
+        resource::FAILURE_TIMEOUT,
+    },
+};
 use client::{Failure, exit, source::Source, time};
 use ocf_agents::{
     mirror::{
@@ -408,9 +414,9 @@ fn make(
     operations.push(config::operation(&id, "monitor", "0s", 3_600));
     let meta = [
         (SERVICE, service),
-        ("promotable", "true"),
-        ("clone-max", "2"),
-        ("failure-timeout", "30s"),
+        (PROMOTABLE.name, "true"),
+        (CLONE_MAX.name, "2"),
+        (FAILURE_TIMEOUT.name, "30s"),
     ];
     let (name, record) = (
         format!("{id}{RECORD}"),
