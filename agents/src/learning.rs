@@ -38,6 +38,8 @@ const SAMPLE_MS: u64 = 2_000;
 const EVERY_MS: u64 = 120_000;
 /// How often the watch publishes news, and looks whether the resource has stopped.
 const LOOK_EVERY_MS: u64 = 1_000;
+/// A newly read file is published sooner, because a comparison or a move may follow a start at once.
+const NEWS_WITHIN_MS: u64 = 100;
 /// After so many closed files, the watch hears of no more until its next look. That bounds its cost on a host that writes many files.
 const MOST_CLOSED: usize = 200;
 /// A written file is held for this long before its name is read, because many programs write under one name and then rename the file.
@@ -222,7 +224,8 @@ impl Watch {
 
     /// Takes the events until the next look.
     fn listen(&mut self) {
-        let (look_ms, mut closed) = (now_ms() + LOOK_EVERY_MS, 0);
+        let (mut look_ms, mut closed) = (now_ms() + LOOK_EVERY_MS, 0);
+        let known = self.learned.read.len();
         while let Some(left_ms) = look_ms.checked_sub(now_ms()) {
             let limit = Timespec::try_from(Duration::from_millis(left_ms + 1));
             let _ = poll(
@@ -236,6 +239,9 @@ impl Watch {
                     self.mark(MarkFlags::FAN_MARK_REMOVE, MaskFlags::FAN_CLOSE_WRITE);
                 }
                 self.note(event);
+            }
+            if self.learned.read.len() > known {
+                look_ms = look_ms.min(now_ms() + NEWS_WITHIN_MS);
             }
         }
         if closed >= MOST_CLOSED {
