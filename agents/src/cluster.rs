@@ -96,12 +96,16 @@ impl Cluster {
 
     /// The members as this node's daemons have last saved them.
     pub(crate) fn members(&mut self) -> Result<BTreeMap<String, Member>, String> {
-        Ok(List::saved(self.daemon()?.config())?.members)
+        Ok(List::saved(self.config()?)?.members)
     }
 
     /// The folder for files that outlast a boot.
     pub(crate) fn state_dir(&mut self) -> Result<PathBuf, String> {
-        Ok(self.daemon()?.config().paths.state_dir.clone())
+        Ok(self.config()?.paths.state_dir.clone())
+    }
+
+    pub(crate) fn config(&mut self) -> Result<&transport::config::Config, String> {
+        Ok(self.daemon()?.config())
     }
 
     fn daemon(&mut self) -> Result<&mut Daemon, String> {

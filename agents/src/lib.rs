@@ -35,7 +35,6 @@ pub mod script;
 mod selinux;
 mod systemd;
 mod watcher;
-pub mod wire;
 
 pub use systemd::guards;
 

@@ -12,6 +12,7 @@ mod report;
 mod rules;
 mod settings;
 pub mod site;
+mod tunnel;
 mod upkeep;
 mod volume;
 

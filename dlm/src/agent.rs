@@ -1,7 +1,8 @@
 //! The resource agent `controld`. It only tells the supervisor whether this node needs `dlm_controld`; the supervisor runs the daemon.
 
-use crate::{Result, crmd::Crmd, kernel, store::Store, with_config};
+use crate::{Result, crmd::Crmd, kernel, store::Store, tunnel, with_config};
 use process::{End, Program};
+use protocol::wire::{self, Gap, Readiness};
 use rustix::mount::{MountFlags, mount};
 use std::{
     ffi::OsString,
@@ -12,6 +13,9 @@ use std::{
 use supervise::lock_manager::{self, NAME};
 use tokio::time::sleep;
 use transport::{config::Config, lock};
+
+/// How long a start waits for a tunnel that has never worked.
+const FIRST_TRIAL: Duration = Duration::from_secs(5);
 
 /// The exit codes of the OCF standard that this agent uses.
 #[derive(Clone, Copy, Debug)]
@@ -41,12 +45,17 @@ fn fail(code: Code, reason: &str) -> Code {
     code
 }
 
-/// Waits for most of the operation's timeout until something holds. Returns whether it does.
-async fn comes_true(holds: impl Fn() -> bool) -> bool {
+/// Returns the time at which most of the operation's timeout has passed.
+fn deadline() -> Instant {
     let ms = std::env::var("OCF_RESKEY_CRM_meta_timeout")
         .ok()
         .and_then(|it| it.parse().ok());
-    let until = Instant::now() + Duration::from_millis(ms.unwrap_or(20_000)) * 3 / 4;
+    Instant::now() + Duration::from_millis(ms.unwrap_or(20_000)) * 3 / 4
+}
+
+/// Waits for most of the operation's timeout until something holds. Returns whether it does.
+async fn comes_true(holds: impl Fn() -> bool) -> bool {
+    let until = deadline();
     while !holds() {
         if Instant::now() >= until {
             return false;
@@ -71,19 +80,35 @@ async fn monitor(config: &Config) -> Result<Code> {
 }
 
 async fn start(config: &Config) -> Result<Code> {
-    if lock_manager::is_wanted(config) {
-        lock_manager::want(config, true)?;
-        return monitor(config).await;
+    let until = deadline();
+    if !lock_manager::is_wanted(config) {
+        if let Some(reason) = Crmd::of(config).view(None).await?.refusal {
+            return Err(reason.into());
+        }
+        if let Err(error) = load_module().await {
+            return Ok(fail(Code::NotInstalled, &error.to_string()));
+        }
+        refuse_another_manager(config)?;
     }
-    if let Some(reason) = Crmd::of(config).view(None).await?.refusal {
-        return Err(reason.into());
-    }
-    if let Err(error) = load_module().await {
-        return Ok(fail(Code::NotInstalled, &error.to_string()));
-    }
-    refuse_another_manager(config)?;
     lock_manager::want(config, true)?;
-    monitor(config).await
+    let code = monitor(config).await?;
+    await_tunnel(config, until).await.map(|()| code)
+}
+
+/// A node that joined a lockspace without a tunnel to its members would block them until one side is fenced.
+async fn await_tunnel(config: &Config, until: Instant) -> Result {
+    let (crmd, me) = (Crmd::of(config), config.node.name.as_str().into());
+    let trial_ends = until.min(Instant::now() + FIRST_TRIAL);
+    loop {
+        match wire::readiness(&crmd.view(None).await?, &me) {
+            Readiness::Ready => return Ok(()),
+            Readiness::Unencrypted if Instant::now() >= trial_ends => return Ok(()),
+            Readiness::Barred(Gap { what, next }) if Instant::now() >= until => {
+                return Err(format!("the lock manager is encrypted, but {what}: {next}").into());
+            }
+            _ => sleep(Duration::from_millis(200)).await,
+        }
+    }
 }
 
 async fn load_module() -> Result {
@@ -158,7 +183,13 @@ async fn stop(config: &Config) -> Result<Code> {
     }
     lock_manager::want(config, false)?;
     match comes_true(|| matches!(lock::holder(&config.paths.lock_file(NAME)), Ok(None))).await {
-        true => Ok(Code::Success),
+        true => {
+            // A failed stop would have the node fenced, and the rules harm no resource.
+            if let Err(error) = tunnel::end(config) {
+                eprintln!("cannot remove the routing rules of the lock manager: {error}");
+            }
+            Ok(Code::Success)
+        }
         false => Err("dlm_controld does not end".into()),
     }
 }

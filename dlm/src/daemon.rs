@@ -10,6 +10,7 @@ use crate::{
     kernel,
     links::{Links, News},
     store::{Journal, Store},
+    tunnel,
 };
 use dlm_core::{
     driver::{Driver, Step},
@@ -28,6 +29,7 @@ use std::{
     fs::File,
     net::IpAddr,
     path::Path,
+    sync::mpsc,
     time::{Duration, Instant},
 };
 use supervise::lock_manager::{self, MONITOR, NAME};
@@ -62,6 +64,8 @@ struct Daemon {
     plocks: Plocks,
     health: Health,
     view: Option<View>,
+    /// What the keeper of the tunnel has been told last.
+    told: tunnel::News,
     reports: watch::Sender<Report>,
     store: Store,
     journal: Journal,
@@ -79,10 +83,12 @@ pub(crate) async fn run(config: &Config) -> Result<Ending> {
     if !is_unwanted(config, saved()?.as_ref()) {
         serve(config, &events).await?;
     }
-    let driver = saved()?;
+    let mut driver = saved()?;
     if !is_unwanted(config, driver.as_ref()) {
         return Ok(Ending::Asked);
     }
+    let mut steps = driver.iter_mut().flat_map(|it| it.note_end(None));
+    steps.try_for_each(|step| carry_out(&Store::of(config), step))?;
     // Otherwise the log could go on listing this node in a lockspace that it has just left.
     Crmd::of(config).view(driver.map(|it| it.report())).await?;
     Ok(Ending::Unwanted)
@@ -99,7 +105,9 @@ async fn serve(config: &Config, events: &Events) -> Result {
     let (crmd, members) = (Crmd::of(config), Members::of(config));
     members.learn(List::saved(config).unwrap_or_default());
     process::spawn(crmd.clone().follow_members(members.clone()));
-    let mut daemon = Daemon::start(config, events, members)?;
+    let mut daemon = Daemon::start(config, events, members.clone())?;
+    let saved = daemon.driver.report().end;
+    let (keeper, mut ends) = tunnel::keep(config, members, daemon.address, saved)?;
     let (sender, mut views) = watch::channel(None);
     process::spawn(
         crmd.clone()
@@ -119,6 +127,12 @@ async fn serve(config: &Config, events: &Events) -> Result {
                 changed?;
                 daemon.view.clone_from(&views.borrow_and_update());
                 daemon.drive(Vec::new())?;
+                daemon.tell(&keeper)?;
+            }
+            changed = ends.changed() => {
+                changed?;
+                let steps = daemon.driver.note_end(ends.borrow_and_update().clone());
+                daemon.drive(steps)?;
             }
             request = daemon.device.read(daemon.plocks.taken()), if daemon.plocks.may_read() => {
                 let effects = daemon.plocks.request(&request?);
@@ -133,6 +147,7 @@ async fn serve(config: &Config, events: &Events) -> Result {
             }
             _ = looks.tick() => {
                 daemon.look()?;
+                daemon.tell(&keeper)?;
                 if is_unwanted(config, Some(&daemon.driver)) {
                     break;
                 }
@@ -176,6 +191,7 @@ impl Daemon {
             plocks: Plocks::new(node, records),
             health: Health::default(),
             view: None,
+            told: tunnel::News::default(),
             reports: watch::Sender::new(report),
             device: Device::open(&store.slot())?,
             links: Links::listen(config, address, members)?,
@@ -229,6 +245,20 @@ impl Daemon {
         troubles.unheard = self.health.unheard(now_ms, unheard);
         steps.extend(self.driver.note(troubles));
         self.drive(steps)
+    }
+
+    fn tell(&mut self, keeper: &mpsc::Sender<tunnel::News>) -> Result {
+        let Some(view) = &self.view else {
+            return Ok(());
+        };
+        let unreachable = self.driver.report().troubles.unreachable;
+        if (&view.ends, &view.spaces, &unreachable)
+            != (&self.told.0.ends, &self.told.0.spaces, &self.told.1)
+        {
+            self.told = (view.clone(), unreachable);
+            keeper.send(self.told.clone())?;
+        }
+        Ok(())
     }
 
     /// Carries out steps of the driver, and everything that follows from them.

@@ -16,6 +16,7 @@ mod kernel;
 mod links;
 mod store;
 mod tool;
+mod tunnel;
 
 pub use agent::agent;
 pub use tool::{tool, tool_command};

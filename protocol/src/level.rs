@@ -27,6 +27,8 @@ impl Level {
     pub const SECRETS_OF_ALERTS: Self = Self(8);
     /// From this level on, every node that has a job records its runs.
     pub const JOB_RECORDS: Self = Self(8);
+    /// From this level on, the lock managers may switch to WireGuard. Earlier releases could not follow them.
+    pub const ENCRYPTED_LOCKS: Self = Self(8);
     /// The highest level that this program supports.
     pub const SUPPORTED: Self = Self(8);
 

@@ -31,3 +31,4 @@ pub mod unfenced;
 pub mod unsupported;
 pub mod view;
 pub mod what_if;
+pub mod wire;

@@ -5,7 +5,10 @@
 //! it. Each crmd then gives its `dlm_controld` a [`View`] of the log. Both messages describe a whole state, so either may be lost or
 //! repeated.
 
-use crate::ids::{Index, Life, NodeName};
+use crate::{
+    ids::{Index, Life, NodeName},
+    wire::{End, Ends},
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,6 +101,9 @@ pub struct Report {
     pub spaces: BTreeMap<String, Presence>,
     /// What the node cannot mend by itself.
     pub troubles: Troubles,
+    /// Its end of the tunnels, while the daemon is wanted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end: Option<End>,
 }
 
 /// A node's part in one lockspace.
@@ -137,6 +143,8 @@ pub struct View {
     pub spaces: BTreeMap<String, Lockspace>,
     /// The boot id of each node that is admitted, or may still hold locks.
     pub living: BTreeMap<NodeId, String>,
+    /// The nodes' ends of the tunnels, once the feature level allows them.
+    pub ends: Option<Ends>,
 }
 
 /// The TCP port on which the kernels connect to each other. Never probe it, because a call can displace a kernel's connection.

@@ -47,6 +47,7 @@ pub const TOOLS: &[&str] = &[
     "resource-agents",
     "rpm",
     "rpmlint",
+    "rsync",
     "systemd",
 ];
 

@@ -3,6 +3,7 @@
 //! Another user may own the folders above the directory. So nothing here follows a link on the way to it.
 
 use crate::programs::{self, in_seconds, run};
+use bytesize::ByteSize;
 use host::proc;
 use rustix::{
     fd::{AsRawFd as _, OwnedFd},
@@ -160,6 +161,28 @@ pub(super) fn copy(from: &str, to: &str) -> Result<(), String> {
     run(&["sh", "-ec", script, from, to], NO_LIMIT_S).map(drop)
 }
 
+/// Fails unless a folder has room for all files of a volume, so that a copy does not fill the host's disk.
+pub(super) fn require_room(volume: &str, folder: &str) -> Result<(), String> {
+    let used = |path| {
+        let listed = run(&["du", "-sxB1", path], NO_LIMIT_S)?;
+        let bytes = listed
+            .split('\t')
+            .next()
+            .and_then(|it| it.parse::<u64>().ok());
+        bytes.ok_or_else(|| format!("du tells no size of {path}"))
+    };
+    let needed = used(volume)?.saturating_sub(used(folder)?);
+    let state = at::statvfs(folder).map_err(|error| format!("cannot check {folder}: {error}"))?;
+    match state.f_bavail * state.f_frsize {
+        free if free < needed => Err(format!(
+            "the files of {folder} need {}, and its file system has only {} free",
+            ByteSize(needed),
+            ByteSize(free)
+        )),
+        _ => Ok(()),
+    }
+}
+
 /// Completes a copy that began at this time, now that nothing writes any more. A write through `mmap` need not change a file's time, so
 /// every file that has changed since then is compared by its content.
 pub(super) fn complete(from: &str, to: &str, began_s: i64) -> Result<(), String> {
@@ -223,5 +246,49 @@ mod tests {
         let mode = |it: &Path| it.metadata().unwrap().permissions().mode() & 0o777;
         assert_eq!([mode(&shop), mode(aside.parent().unwrap())], [0o750, 0o700]);
         assert_eq!(set_aside(shop.to_str().unwrap(), 0), Ok(None));
+    }
+
+    #[test]
+    #[ignore = "needs root, a loop device and rsync"]
+    fn both_passes_give_a_volume_the_files_with_their_owners_and_attributes() {
+        let top = tempfile::tempdir().unwrap();
+        let at = top.path().to_str().unwrap();
+        let sh = |script: &str| run(&["sh", "-ec", &format!("cd \"$0\"; {script}"), at], 60);
+        sh("truncate -s 16M volume.img; mkfs.ext4 -q volume.img; mkdir shop").unwrap();
+        let (shop, image) = (format!("{at}/shop"), format!("{at}/volume.img"));
+        let on_volume =
+            |work: &dyn Fn(&str) -> Result<(), String>| staged(&image, top.path(), work);
+        if let Err(why) = on_volume(&|_| Ok(())) {
+            return eprintln!("skipped: {why}");
+        }
+        sh("cd shop; echo old >mapped; echo gone >gone; echo up >upload; ln upload twin; ln -s upload link; chown 33:34 upload; chmod 640 upload")
+            .unwrap();
+        let upload = format!("{shop}/upload");
+        at::setxattr(&upload, "user.kind", b"image", at::XattrFlags::empty()).unwrap();
+        let began_s = client::time::now_s();
+        on_volume(&|to| copy(&shop, to)).unwrap();
+
+        // A write through mmap can leave a file's size and time as they were.
+        sh("cd shop; rm gone; touch -r mapped ../time; echo new >mapped; touch -r ../time mapped")
+            .unwrap();
+        on_volume(&|to| complete(&shop, to, began_s)).unwrap();
+        on_volume(&|to| {
+            let seen = sh(&format!(
+                "cd {to}; ls; cat mapped; readlink link; stat -c '%u:%g %a %h' twin"
+            ))?;
+            assert_eq!(
+                seen,
+                "link\nmapped\ntwin\nupload\nnew\nupload\n33:34 640 2\n"
+            );
+            let mut kind = [0; 5];
+            at::getxattr(format!("{to}/upload"), "user.kind", &mut kind).unwrap();
+            assert_eq!(&kind, b"image");
+
+            assert_eq!(require_room(&shop, to), Ok(()));
+            sh("head -c 20M /dev/urandom >shop/large")?;
+            assert!(require_room(&shop, to).unwrap_err().contains("has only"));
+            Ok(())
+        })
+        .unwrap();
     }
 }

@@ -6,6 +6,7 @@ use super::{
     first_copy::{self, Outcome},
     release, rules,
     settings::Settings,
+    tunnel,
     upkeep::NEVER,
     volume::Volume,
 };
@@ -15,7 +16,6 @@ use crate::{
     programs::{self, in_seconds, run},
     replicated::{RECORD, log, wall_ms, worker},
     scratch::{Locked, Remembered},
-    wire,
 };
 use client::time::now_s;
 use ocf_runner::OcfCode;
@@ -227,7 +227,7 @@ impl<'i> Instance<'i> {
     /// Opens the tunnel, and writes DRBD's configuration. Returns whether that has changed.
     pub(super) fn configure(&self, cluster: &mut Cluster, volume: &Volume) -> Result<bool, String> {
         let other = self.settings.other_than(&cluster.me)?;
-        let addresses = wire::connect(cluster, &self.call.scratch_dir, other)?;
+        let addresses = tunnel::connect(cluster, other)?;
         let [disk, metadata] = volume.attach()?;
         self.drbd.configure(&Layout {
             disk,

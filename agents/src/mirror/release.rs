@@ -34,6 +34,7 @@ pub(super) fn at_probe(call: &Call) -> Result<(), String> {
                 volume.save()?;
             }
             directory::staged(&volume.path, &first_copy::stage(call), |from| {
+                directory::require_room(from, &volume.directory)?;
                 directory::copy(from, &volume.directory)
             })?;
             volume.delete()?;

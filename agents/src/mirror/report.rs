@@ -6,8 +6,8 @@ use super::{
     rules,
     settings::{SIZE, Settings},
 };
-use crate::wire;
 use protocol::copies::{Advice, Report, Space, State};
+use protocol::wire;
 use replication::Record;
 use rustix::fs::{StatVfs, StatVfsMountFlags};
 use serde_json::json;

@@ -8,6 +8,7 @@ use super::{
     report::{self, Situation},
     rules,
     settings::NUMBER,
+    tunnel,
     volume::Volume,
 };
 use crate::{
@@ -16,7 +17,6 @@ use crate::{
     programs::run,
     replicated::{wall_ms, worker},
     scratch::{Remembered as _, now_ms},
-    wire,
 };
 use ocf_runner::OcfCode;
 use process::remains::Process;
@@ -171,7 +171,7 @@ impl Instance<'_> {
         is_current: bool,
     ) -> Result<(), String> {
         let is_retried = seen.disk == Disk::Absent && !self.call.is_recurring();
-        if seen.link == Link::Connected && wire::is_published(cluster) && !is_retried {
+        if seen.link == Link::Connected && tunnel::is_published(cluster) && !is_retried {
             return Ok(());
         }
         let has_changed = self.configure(cluster, volume)?;

@@ -13,6 +13,7 @@ use crmd_core::broken::{self, Omission};
 use protocol::{
     ids::NodeName,
     lockspaces::{Epoch, Lockspace, NodeId, Presence, Report, Serial, Stop, Troubles, View},
+    wire::End,
 };
 use serde::{Deserialize, Serialize};
 use space::{Space, Wish};
@@ -53,6 +54,7 @@ pub struct Driver {
     spaces: BTreeMap<String, Space>,
     peers: BTreeMap<NodeId, Peer>,
     troubles: Troubles,
+    end: Option<End>,
 }
 
 impl Driver {
@@ -90,6 +92,7 @@ impl Driver {
                 spaces: BTreeMap::new(),
                 peers: BTreeMap::new(),
                 troubles: Troubles::default(),
+                end: None,
             }
         });
         if driver.spaces.is_empty() {
@@ -338,6 +341,13 @@ impl Driver {
         vec![self.save()]
     }
 
+    /// Takes note of this node's end of the tunnels, for the next report.
+    pub fn note_end(&mut self, end: Option<End>) -> Vec<Step> {
+        self.end = end;
+        self.serial += 1;
+        vec![self.save()]
+    }
+
     fn save_with(&mut self, name: &str, space: &Space) -> Step {
         self.spaces.insert(name.to_owned(), space.clone());
         self.save()
@@ -361,6 +371,7 @@ impl Driver {
             address: self.address.clone(),
             spaces: spaces.collect(),
             troubles: self.troubles.clone(),
+            end: self.end.clone(),
         }
     }
 

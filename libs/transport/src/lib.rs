@@ -11,6 +11,7 @@
 //! | [`door`] | limits what strangers can cost on any port |
 //! | [`scrape`] | the HTTP of the metrics port |
 //! | [`tls`] | listeners and connections between nodes, mutually authenticated |
+//! | [`wireguard`] | the tunnel for what the kernel itself sends between nodes |
 //! | [`local`] | the Unix sockets, with callers identified by their kernel credentials |
 //! | [`calls`] | calls and answers in JSON, which can gain new kinds |
 //! | [`links_down`] | the attribute that reports a node's failed links |
@@ -55,5 +56,6 @@ pub mod mirror;
 pub mod net;
 pub mod scrape;
 pub mod tls;
+pub mod wireguard;
 
 pub use logging as log;

@@ -12,6 +12,7 @@ use crate::{
 };
 use protocol::{
     ids::NodeName,
+    level::Level,
     lockspaces::{Report, View},
     request::Response,
 };
@@ -75,7 +76,7 @@ pub(crate) fn reports(facts: &Facts) -> BTreeMap<&NodeName, Report> {
 }
 
 /// Returns `None` while this node's copy of the log may be old or wrong.
-fn view(facts: &Facts) -> Option<View> {
+pub(crate) fn view(facts: &Facts) -> Option<View> {
     let state = &facts.state;
     let is_expelled = !facts.permits().may_lock();
     let is_read = facts.raft.has_started() && !state.is_untrusted();
@@ -87,7 +88,16 @@ fn view(facts: &Facts) -> Option<View> {
         admitted.filter_map(|it| Some((node_id(it.member.raft_id)?, it.admitted.clone()?.id)));
     let spaces = state.lockspaces.all().clone();
     let locking = spaces.values().flat_map(|it| it.members.values());
+    let ends = || {
+        let present = reports(facts)
+            .into_iter()
+            .filter(|(node, _)| facts.is_present(node));
+        present
+            .filter_map(|(node, report)| Some((node.clone(), report.end?)))
+            .collect()
+    };
     Some(View {
+        ends: (state.level() >= Level::ENCRYPTED_LOCKS).then(ends),
         position: state.position(),
         life: facts.identity.life.clone(),
         refusal: refusal(facts, facts.me()),

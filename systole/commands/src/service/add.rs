@@ -170,7 +170,9 @@ impl Add {
             match source.is_file() {
                 true => Ok(()),
                 false => {
-                    let started = wait(source, &name, self.manner.limit());
+                    let started = wait(source, &name, self.manner.limit()).or_else(|failure| {
+                        Err(mirrors.after_failed_start(source, &name, failure)?)
+                    });
                     started.and(first_node.end(source))
                 }
             }
@@ -237,6 +239,7 @@ impl Add {
             wish.files
                 .first_node(from.or(plan.first_node.as_deref()), &whole, name, source)?;
         wish.files.edit_copies(new, name, &first_node, &[])?;
+        super::data::refuse_local(new, name)?;
         Ok(plan)
     }
 

@@ -9,6 +9,7 @@ use crate::configuration::{self as config, SERVICE};
 use cib::{Element, options::resource::FAILURE_TIMEOUT};
 use clap::Args;
 use client::{Failure, source::Source, time};
+use diagnosis::moving_files::{self, LOCAL_FILES};
 use ocf_agents::{files, mirror};
 use scheduler::view::View;
 use std::path::Path;
@@ -97,7 +98,7 @@ pub(super) fn refuse_overlap(
         .descendants()
         .filter(|it| it.name() == "primitive" && it.id() != Some(except));
     let mut taken = primitives.flat_map(|it| {
-        diagnosis::moving_files::of_primitive(it)
+        moving_files::of_primitive(it)
             .into_iter()
             .map(move |path| (it, path))
     });
@@ -106,6 +107,29 @@ pub(super) fn refuse_overlap(
             "{path} overlaps with {}, which {} already has",
             other.display(),
             owner.id().unwrap_or_default()
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Fails if a service copies a path of which each node is to have its own, because the copy would overwrite that.
+pub(super) fn refuse_local(configuration: &Element, service: &str) -> Result<(), Failure> {
+    let copier = configuration.find_id(&files_id(service));
+    let copied = copier.map(moving_files::of_primitive).unwrap_or_default();
+    let parts = configuration.find_id(service).into_iter();
+    let parts = parts.flat_map(|it| std::iter::once(it).chain(it.children()));
+    let mut local = parts
+        .filter_map(|it| config::meta(it, LOCAL_FILES))
+        .flat_map(files::paths);
+    match local.find_map(|own| {
+        Some((
+            own,
+            copied.iter().find(|it| Path::new(own).starts_with(it))?,
+        ))
+    }) {
+        Some((own, around)) => Err(Failure::usage(format!(
+            "{own} is among the {LOCAL_FILES} of {service}, but {} is copied whole: copy only the paths beside it",
+            around.display()
         ))),
         None => Ok(()),
     }

@@ -223,14 +223,8 @@ impl Set {
         plan.prepare(source, name)?;
         config::change(source, |it| config::merge(it, &plan.ties))?;
         report.set("changed", json!(true));
-        let service = super::add::wait(source, name, limit).or_else(|failure| {
-            let why = crate::parts::failures(&View::of(&source.document()?, time::now_s()), &crate::mirrors::of(&source.document()?, name));
-            let text = match failure.code == exit::ERROR && !why.is_empty() && plan.untie_unused(source)? {
-                true => format!("the last pass of the copy has failed, so {name} goes on with its plain directory{why}"),
-                false => format!("{name} does not run yet{why}\nTo see why: systole status"),
-            };
-            Err(Failure::new(failure.code, text))
-        })?;
+        let service = super::add::wait(source, name, limit)
+            .or_else(|failure| Err(plan.after_failed_start(source, name, failure)?))?;
         report.line(&format!(
             "{name} runs on {} with its mirror.",
             service.node().unwrap_or_default()
@@ -254,7 +248,8 @@ impl Set {
                 .first_node(self.from.as_deref(), before, &self.name, source)?,
         };
         self.files
-            .edit_copies(configuration, &self.name, &first_node, &self.no_copy)
+            .edit_copies(configuration, &self.name, &first_node, &self.no_copy)?;
+        super::data::refuse_local(configuration, &self.name)
     }
 
     fn edit_check(&self, before: &Element, configuration: &mut Element) -> Result<(), Failure> {

@@ -1,5 +1,6 @@
 //! What the plays on the lock manager share: a cluster with BMCs, resources on all its nodes, and writers on a shared file system.
 
+pub(super) mod encryption;
 pub(super) mod faults;
 pub(super) mod fsck;
 pub(super) mod workload;

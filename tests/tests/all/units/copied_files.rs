@@ -99,6 +99,21 @@ fn changes_follow_the_service_unless_they_fail_its_test_and_can_be_undone() {
     shop.has("alpha gamma", "two");
     shop.systole("gamma", "service files shop --restore 1");
     shop.has("alpha beta gamma", "one");
+
+    let own = "systole service set shop --meta local-files=/etc/shop/key --yes --hold 0";
+    assert_has(&shop.0.sh("beta", own).text, "/etc/shop is copied whole");
+    shop.systole(
+        "beta",
+        "service set shop --no-copy /etc/shop --yes --hold 0",
+    );
+    assert!(
+        !shop
+            .0
+            .on("beta", "cibadmin --query --scope configuration")
+            .contains("shop-files")
+    );
+    shop.has("alpha beta gamma", "one");
+    shop.0.on("beta", own);
 }
 
 #[test]

@@ -44,6 +44,16 @@ fn a_move_is_refused_until_the_next_node_has_what_the_server_reads() {
         .ends(0, &["Warning: web reads files on beta"]);
     hosts.on("gamma", "echo new >/usr/local/shop/cert1.pem");
     order("service move web gamma").ends(0, &["web runs on gamma"]);
+    hosts.on("beta", "echo old >/usr/local/shop/cert1.pem");
+    let is_learned = || {
+        order("node standby gamma --dry-run")
+            .text
+            .contains("web reads files on gamma")
+    };
+    Wait::USUAL.until_or_show("gamma has learned the file", is_learned, compared);
+    hosts
+        .sh("gamma", "systole cluster stop")
+        .ends(0, &["web reads files on gamma"]);
 }
 
 /// It keeps a log open, and stores an upload under a temporary name whenever it is told to.

@@ -2,12 +2,13 @@
 
 use crate::member::{
     Facts,
-    findings::{CERTAIN_MS, Finding, LASTING_MS, finding},
-    lockspaces::report_of,
+    findings::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
+    lockspaces::{report_of, view},
 };
 use protocol::{
     ids::NodeName,
     lockspaces::{KERNEL_PORT, PLOCK_PORT, Troubles},
+    wire::{self, Gap},
 };
 
 const KIND: &str = "locks";
@@ -29,7 +30,27 @@ pub(crate) fn concerns(facts: &Facts) -> Vec<Finding> {
                 .flat_map(|it| troubles(facts, node, &it.troubles)),
         );
     }
+    found.extend(unencrypted(facts));
     found
+}
+
+/// The nodes switch by themselves once the gap is closed.
+fn unencrypted(facts: &Facts) -> Option<Finding> {
+    let shared = facts
+        .state
+        .lockspaces
+        .all()
+        .values()
+        .filter(|it| it.members.len() > 1);
+    let mut members = shared.flat_map(|it| it.members.keys());
+    let node = members.find(|node| {
+        report_of(facts, node)
+            .and_then(|it| it.end)
+            .is_some_and(|it| !it.is_used)
+    })?;
+    let Gap { what, next } = wire::gap(&view(facts)?)?;
+    let what = format!("The lock manager's traffic is not encrypted, because {what}");
+    Some(finding(KIND, node, SLOW_MS, what, next).hidden())
 }
 
 /// Returns why the cluster does not fence a node by itself now, and the command that changes that.
@@ -152,9 +173,14 @@ fn troubles(facts: &Facts, node: &NodeName, troubles: &Troubles) -> Vec<Finding>
         facts.state.lockspaces.include(peer) && (*peer == facts.me() || facts.ms() < fresh_until_ms)
     };
     let unreachable = troubles.unreachable.iter().filter(is_heard).map(|peer| {
+        let is_encrypted = report_of(facts, node).and_then(|it| it.end).is_some_and(|it| it.is_used);
+        let ports = match is_encrypted {
+            true => format!("TCP port {KERNEL_PORT} on the interface {}, and UDP port {}", wire::INTERFACE, wire::PORT),
+            false => format!("TCP port {KERNEL_PORT}"),
+        };
         (
             format!("The shared storage is blocked: the locks of {node} wait for {peer}, because their kernels cannot reach each other"),
-            format!("allow TCP port {KERNEL_PORT} between the first addresses of {node} and {peer}; {}", remedy(facts, peer)),
+            format!("allow {ports} between the first addresses of {node} and {peer}; {}", remedy(facts, peer)),
         )
     });
     let unheard = troubles.unheard.iter().filter(is_heard).map(|peer| {

@@ -6,7 +6,7 @@ use crate::machines::{
     cluster::on_each,
     guest::Guest,
     locks::{
-        self, DIRECTORY, MANAGER,
+        self, DIRECTORY, MANAGER, encryption,
         faults::{Victim, follower},
         workload::{Workload, allow_new_files},
     },
@@ -18,6 +18,8 @@ use clap::ValueEnum;
 /// The steps run in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(in crate::machines) enum Step {
+    /// Mount while WireGuard is blocked, and then let the nodes switch to it
+    Encryption,
     /// Kill dlm_controld and crmd on each node
     Kills,
     /// Install the package again on each node
@@ -49,6 +51,7 @@ type Script = fn(&mut Stage, &Workload) -> Result<Expected>;
 impl Step {
     fn script(self) -> (&'static str, Script) {
         match self {
+            Self::Encryption => ("encryption", encryption::switch),
             Self::Kills => ("kills", kills),
             Self::Upgrade => ("upgrade", upgrade),
             Self::Maintenance => ("maintenance", maintenance),
@@ -78,6 +81,15 @@ fn play(stage: &mut Stage, size: usize) -> Result {
     locks::cluster_of(cluster, size)?;
     locks::make_gfs2(cluster, &disk)?;
     let workload = Workload::on(&cluster.members())?;
+    let chosen = stage.steps;
+    let is_chosen = |step| chosen.is_empty() || chosen.contains(step);
+    // A node that has switched in an earlier play would not mount without the tunnel.
+    if is_chosen(&Step::Encryption) {
+        on_each(&cluster.members(), |node| {
+            node.ask("rm -f /var/lib/systole/locks.encrypted")
+        })?;
+        encryption::block(cluster.alpha())?;
+    }
     stage.step("mount", |stage| {
         locks::add_gfs2(cluster, &disk, "")?;
         locks::add_writer(cluster)?;
@@ -88,14 +100,15 @@ fn play(stage: &mut Stage, size: usize) -> Result {
         stage.check(what, listed.lines().any(is_named), &listed);
         Ok(Expected::default())
     })?;
-    let chosen = stage.steps;
     for step in Step::value_variants() {
-        if chosen.is_empty() || chosen.contains(step) {
+        if is_chosen(step) {
             let (name, script) = step.script();
             stage.step(name, |stage| {
                 let expected = script(stage, &workload)?;
                 workload.goes_on()?;
                 workload.check_locks(stage)?;
+                let plain = encryption::plain_packets(cluster)?;
+                stage.same("no lock has travelled unencrypted", plain, 0);
                 Ok(expected)
             })?;
         }
