@@ -2,7 +2,7 @@
 
 use crate::{Result, crmd::Crmd, kernel, store::Store, tunnel, with_config};
 use process::{End, Program};
-use protocol::wire::{self, Gap, Readiness};
+use protocol::wire::Readiness;
 use rustix::mount::{MountFlags, mount};
 use std::{
     ffi::OsString,
@@ -14,8 +14,8 @@ use supervise::lock_manager::{self, NAME};
 use tokio::time::sleep;
 use transport::{config::Config, lock};
 
-/// How long a start waits for a tunnel that has never worked.
-const FIRST_TRIAL: Duration = Duration::from_secs(5);
+/// How long a start waits for open trials, before and after the cluster has switched to WireGuard.
+const TRIALS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(20)];
 
 /// The exit codes of the OCF standard that this agent uses.
 #[derive(Clone, Copy, Debug)]
@@ -95,20 +95,26 @@ async fn start(config: &Config) -> Result<Code> {
     await_tunnel(config, until).await.map(|()| code)
 }
 
-/// A node that joined a lockspace without a tunnel to its members would block them until one side is fenced.
+/// Without this wait, the mount that follows would be refused while the members are learning this node's key.
 async fn await_tunnel(config: &Config, until: Instant) -> Result {
-    let (crmd, me) = (Crmd::of(config), config.node.name.as_str().into());
-    let trial_ends = until.min(Instant::now() + FIRST_TRIAL);
-    loop {
-        match wire::readiness(&crmd.view(None).await?, &me) {
-            Readiness::Ready => return Ok(()),
-            Readiness::Unencrypted if Instant::now() >= trial_ends => return Ok(()),
-            Readiness::Barred(Gap { what, next }) if Instant::now() >= until => {
-                return Err(format!("the lock manager is encrypted, but {what}: {next}").into());
-            }
+    let (crmd, me, began) = (
+        Crmd::of(config),
+        config.node.name.as_str().into(),
+        Instant::now(),
+    );
+    while let Some(tunnels) = crmd.view(None).await?.tunnels {
+        let (is_late, patience) = (
+            Instant::now() >= until,
+            TRIALS[usize::from(tunnels.are_required)],
+        );
+        match tunnels.readiness(&me) {
+            Readiness::Ready => break,
+            Readiness::Soon if is_late || began.elapsed() >= patience => break,
+            Readiness::Barred(gap) if is_late => return Err(gap.to_string().into()),
             _ => sleep(Duration::from_millis(200)).await,
         }
     }
+    Ok(())
 }
 
 async fn load_module() -> Result {

@@ -65,7 +65,7 @@ struct Daemon {
     health: Health,
     view: Option<View>,
     /// What the keeper of the tunnel has been told last.
-    told: tunnel::News,
+    told: Option<tunnel::News>,
     reports: watch::Sender<Report>,
     store: Store,
     journal: Journal,
@@ -191,7 +191,7 @@ impl Daemon {
             plocks: Plocks::new(node, records),
             health: Health::default(),
             view: None,
-            told: tunnel::News::default(),
+            told: None,
             reports: watch::Sender::new(report),
             device: Device::open(&store.slot())?,
             links: Links::listen(config, address, members)?,
@@ -248,15 +248,10 @@ impl Daemon {
     }
 
     fn tell(&mut self, keeper: &mpsc::Sender<tunnel::News>) -> Result {
-        let Some(view) = &self.view else {
-            return Ok(());
-        };
-        let unreachable = self.driver.report().troubles.unreachable;
-        if (&view.ends, &view.spaces, &unreachable)
-            != (&self.told.0.ends, &self.told.0.spaces, &self.told.1)
-        {
-            self.told = (view.clone(), unreachable);
-            keeper.send(self.told.clone())?;
+        let tunnels = self.view.as_ref().and_then(|it| it.tunnels.clone());
+        let news = tunnels.map(|it| (it, self.driver.report().troubles.unreachable));
+        if let Some(news) = news.filter(|it| Some(it) != self.told.as_ref()) {
+            keeper.send(self.told.insert(news).clone())?;
         }
         Ok(())
     }

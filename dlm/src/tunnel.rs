@@ -6,33 +6,32 @@
 use crate::Result;
 use protocol::{
     ids::NodeName,
-    lockspaces::{KERNEL_PORT, PLOCK_PORT, View},
-    wire::{self, End, INTERFACE},
+    lockspaces::{KERNEL_PORT, PLOCK_PORT},
+    wire::{self, End, INTERFACE, Tunnels},
 };
 use socket2::{Domain, Socket, Type};
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     io,
     net::{IpAddr, SocketAddr},
     sync::mpsc::{self, RecvTimeoutError},
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 use tokio::sync::watch;
-use transport::{config::Config, durable, members::Members, wireguard::Interface};
+use transport::{config::Config, members::Members, wireguard::Interface};
 
 /// The number of the routing table.
 const TABLE: u16 = wire::PORT;
 /// The port from which a trial calls the other daemon. No firewall needs to open it.
 const TRIAL_PORT: u16 = 21066;
 const TRIAL_LIMIT: Duration = Duration::from_secs(1);
-/// The pause before trials are repeated.
-const PAUSE: Duration = Duration::from_secs(3);
-/// The file in the state directory that says that this node has switched.
-const SWITCHED: &str = "locks.encrypted";
+/// The pause between two rounds while the nodes are finding each other, and afterwards.
+const SOON: Duration = Duration::from_secs(2);
+const SELDOM: Duration = Duration::from_secs(15);
 
-/// The latest view, and the members that the kernel cannot reach.
-pub(crate) type News = (View, BTreeSet<NodeName>);
+/// The tunnels, and the members that the kernel cannot reach.
+pub(crate) type News = (Tunnels, BTreeSet<NodeName>);
 
 struct Keeper {
     config: Config,
@@ -52,28 +51,38 @@ pub(crate) fn keep(
         config: config.clone(),
         members,
         address,
-        end: End {
-            address: address.to_string(),
-            key: Err(String::new()),
-            reached: saved.clone().map(|it| it.reached).unwrap_or_default(),
-            is_used: config.paths.state_dir.join(SWITCHED).try_exists()?,
-        },
+        end: saved
+            .clone()
+            .filter(|it| it.address == address.to_string())
+            .unwrap_or_else(|| End {
+                address: address.to_string(),
+                key: Err(String::new()),
+                reached: BTreeMap::new(),
+                is_used: false,
+            }),
     };
     let ((sender, all_news), (ends, receiver)) = (mpsc::channel(), watch::channel(saved));
     thread::Builder::new().spawn(move || {
-        let mut news = News::default();
+        let Ok(mut news) = all_news.recv() else {
+            return;
+        };
+        let mut heard = Instant::now();
         loop {
-            match all_news.recv_timeout(PAUSE) {
-                Ok(first) => news = all_news.try_iter().last().unwrap_or(first),
+            if let Err(error) = keeper.follow(&news) {
+                keeper.end.key = Err(error.to_string());
+            }
+            let end = Some(keeper.end.clone());
+            ends.send_if_modified(|last| std::mem::replace(last, end.clone()) != end);
+            match all_news.recv_timeout(if heard.elapsed() < SELDOM {
+                SOON
+            } else {
+                SELDOM
+            }) {
+                Ok(first) => {
+                    (news, heard) = (all_news.try_iter().last().unwrap_or(first), Instant::now())
+                }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
-            }
-            if news.0.ends.is_some() {
-                if let Err(error) = keeper.follow(&news) {
-                    keeper.end.key = Err(error.to_string());
-                }
-                let end = Some(keeper.end.clone());
-                ends.send_if_modified(|last| std::mem::replace(last, end.clone()) != end);
             }
         }
     })?;
@@ -89,50 +98,48 @@ pub(crate) fn end(config: &Config) -> Result {
 }
 
 impl Keeper {
-    fn follow(&mut self, (view, unreachable): &News) -> Result {
-        if self.end.key.is_err() {
-            return self.open();
+    fn follow(&mut self, (tunnels, unreachable): &News) -> Result {
+        let key = Ok(self.open(tunnels.are_required)?);
+        if tunnels.are_required && !self.end.is_used {
+            tracing::info!("the lock manager's traffic passes through WireGuard");
         }
-        let (members, own) = (self.members.everybody(), self.end.clone());
-        let peers = view.ends.iter().flatten();
-        let peers = peers.filter(|(node, _)| ***node != *self.config.node.name);
+        self.end.is_used = tunnels.are_required;
+        if self.end.key != key {
+            // No trial can succeed before the others have this key.
+            self.end.key = key;
+            self.end.reached.clear();
+            return Ok(());
+        }
+        let members = self.members.everybody();
+        let peers = tunnels
+            .ends
+            .iter()
+            .filter(|(node, _)| ***node != *self.config.node.name);
         let peers = peers.filter_map(|(node, end)| {
             let (key, address) = (end.key.as_ref().ok()?, end.address.parse().ok()?);
             Some((node, members.get(&**node)?, key, address))
         });
-        let (mut reached, mut missed) = (BTreeSet::new(), Vec::new());
-        for (node, member, key, address) in peers {
+        for (node, member, key, address) in Vec::from_iter(peers) {
             // Until the switch, an old success proves too little. Afterwards, the kernel's own connection shows what is wrong.
-            let is_known = own.reached.contains(key);
-            if is_known && (own.is_used && !unreachable.contains(node) || self.reaches(address)) {
-                reached.insert(key.clone());
-            } else {
-                missed.push((member, key, address));
+            let is_proven = tunnels.are_required && !unreachable.contains(node);
+            if self.end.reached.get(node) == Some(key) && (is_proven || self.reaches(address)) {
+                continue;
             }
-        }
-        if !missed.is_empty() {
-            self.open()?;
             let interface = Interface::lock(&self.config)?;
-            for (member, key, address) in &missed {
-                interface.lead_to(key, member, Some(*address))?;
-            }
+            interface.lead_to(key, member, Some(address))?;
             interface.forget_others(&members)?;
-        }
-        missed.retain(|(.., address)| self.reaches(*address));
-        reached.extend(missed.into_iter().map(|(_, key, _)| key.clone()));
-        self.end.reached = reached;
-        if !own.is_used && wire::works_everywhere(view) {
-            durable::write(&self.config.paths.state_dir.join(SWITCHED), b"", 0o600)?;
-            self.end.is_used = true;
-            self.open()?;
-            tracing::info!("the lock manager's traffic passes through WireGuard from now on");
+            drop(interface);
+            self.end.reached.remove(node);
+            let reached = self.reaches(address).then(|| (node.clone(), key.clone()));
+            self.end.reached.extend(reached);
         }
         Ok(())
     }
 
-    /// Makes whatever is missing of the interface, the table and the rules. Without the interface, the table leads nowhere.
-    /// systemd-networkd deletes the rules and routes that it does not know, unless their protocol is `kernel`.
-    fn open(&mut self) -> Result {
+    /// Makes whatever is missing of the interface, the table and the rules, and returns the public key. Without the interface, the table
+    /// leads nowhere. systemd-networkd deletes the rules and routes that it does not know, unless their protocol is `kernel`. A strict
+    /// `rp_filter` would drop what arrives in the tunnel, because the kernel ignores ports when it looks for the way back.
+    fn open(&self, is_used: bool) -> Result<String> {
         let interface = Interface::lock(&self.config)?;
         let key = interface.open(self.config.node.raft_id)?;
         let ip = if self.address.is_ipv4() {
@@ -140,18 +147,19 @@ impl Keeper {
         } else {
             "ip -6"
         };
-        interface.run(&format!(
-            "{ip} route replace unreachable default metric 2 table {TABLE} protocol kernel
-             {ip} route replace default dev {INTERFACE} metric 1 table {TABLE} protocol kernel"
+        let present = interface.run(&format!(
+            "echo 2 >/proc/sys/net/ipv4/conf/{INTERFACE}/rp_filter
+             {ip} route replace unreachable default metric 2 table {TABLE} protocol kernel
+             {ip} route replace default dev {INTERFACE} metric 1 table {TABLE} protocol kernel
+             {ip} -Numeric rule list table {TABLE}"
         ))?;
         let mut ports = vec![
             format!("sport {TRIAL_PORT} dport {PLOCK_PORT}"),
             format!("sport {PLOCK_PORT} dport {TRIAL_PORT}"),
         ];
-        if self.end.is_used {
+        if is_used {
             ports.extend(["sport", "dport"].map(|end| format!("{end} {KERNEL_PORT}")));
         }
-        let present = interface.run(&format!("{ip} -Numeric rule list table {TABLE}"))?;
         for ports in ports
             .iter()
             .filter(|it| !present.contains(&format!("{it} lookup")))
@@ -160,8 +168,7 @@ impl Keeper {
                 "{ip} rule add priority 1 iif lo ipproto tcp {ports} table {TABLE} protocol kernel"
             ))?;
         }
-        self.end.key = Ok(key);
-        Ok(())
+        Ok(key)
     }
 
     fn reaches(&self, other: IpAddr) -> bool {

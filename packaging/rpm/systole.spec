@@ -22,7 +22,7 @@ Requires: util-linux
 Recommends: resource-agents
 Recommends: ipmitool
 Recommends: iputils
-Suggests: wireguard-tools
+Recommends: wireguard-tools
 # crmsh and pcs read these.
 Recommends: pacemaker-schemas
 Suggests: fence-agents-all

@@ -7,7 +7,7 @@
 
 use crate::{
     ids::{Index, Life, NodeName},
-    wire::{End, Ends},
+    wire::{End, Tunnels},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -143,8 +143,8 @@ pub struct View {
     pub spaces: BTreeMap<String, Lockspace>,
     /// The boot id of each node that is admitted, or may still hold locks.
     pub living: BTreeMap<NodeId, String>,
-    /// The nodes' ends of the tunnels, once the feature level allows them.
-    pub ends: Option<Ends>,
+    /// The tunnels between the nodes that are present, once the feature level allows them.
+    pub tunnels: Option<Tunnels>,
 }
 
 /// The TCP port on which the kernels connect to each other. Never probe it, because a call can displace a kernel's connection.

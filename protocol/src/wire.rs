@@ -1,13 +1,16 @@
 //! Decides when the kernels' lock managers talk through WireGuard, and when a node must stay out because it cannot (safety.md, 57).
 //!
-//! Each `dlm_controld` publishes its [`End`] in its report, and gets those of all nodes in its view.
+//! Each `dlm_controld` publishes its [`End`] in its report. The coordinator commits the switch, and each daemon's view has the [`Tunnels`].
 
 use crate::{
     ids::NodeName,
-    lockspaces::{KERNEL_PORT, PLOCK_PORT, View},
+    lockspaces::{KERNEL_PORT, PLOCK_PORT},
 };
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 /// WireGuard's UDP port on every node.
 pub const PORT: u16 = 5565;
@@ -21,14 +24,22 @@ pub struct End {
     pub address: String,
     /// Its public key, or why it has none.
     pub key: Result<String, String>,
-    /// The keys of the nodes to which it has made a connection through the tunnel.
-    pub reached: BTreeSet<String>,
-    /// Its kernel sends through the tunnel or not at all. That lasts beyond a boot.
+    /// The nodes to which it has made a connection through the tunnel, with the key that each had.
+    pub reached: BTreeMap<NodeName, String>,
+    /// Its kernel sends through the tunnel or not at all.
     pub is_used: bool,
 }
 
-/// The ends of the nodes that are present and run the lock manager.
-pub type Ends = BTreeMap<NodeName, End>;
+/// The tunnels of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tunnels {
+    /// The ends of the nodes that run the lock manager.
+    pub ends: BTreeMap<NodeName, End>,
+    /// The nodes that are in a lockspace.
+    pub members: BTreeSet<NodeName>,
+    /// The log has the switch.
+    pub are_required: bool,
+}
 
 /// Why the tunnel is not known to work.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,162 +55,185 @@ pub struct Gap {
 pub enum Readiness {
     /// It may.
     Ready,
-    /// It may, but after a short wait its traffic could be encrypted from the beginning.
-    Unencrypted,
+    /// It may, but trials are open that could let it begin with the tunnel.
+    Soon,
     /// It must not, because its kernel would be cut off, or would send what the others encrypt.
     Barred(Gap),
 }
 
-fn gap_between(ends: &Ends, from: &NodeName, to: &NodeName) -> Option<Gap> {
-    let end = |node: &NodeName| {
-        let end = ends.get(node).ok_or_else(|| Gap {
-            what: format!("dlm_controld on {node} has not reported its key for WireGuard"),
-            next: format!("see the log of dlm_controld on {node}"),
-        })?;
-        let key = end.key.as_ref().map_err(|why| Gap {
-            what: format!("{node} cannot use WireGuard ({why})"),
-            next: format!(
-                "{node} needs the package wireguard-tools, and a kernel with the module wireguard"
-            ),
-        })?;
-        Ok((key, &end.reached))
-    };
-    match (end(from), end(to)) {
-        (Err(gap), _) | (_, Err(gap)) => Some(gap),
-        (Ok((_, reached)), Ok((key, _))) => (from != to && !reached.contains(key)).then(|| Gap {
-            what: format!("{from} does not reach {to} through WireGuard"),
-            next: format!(
-                "allow UDP port {PORT} between the nodes, and TCP ports {KERNEL_PORT} and {PLOCK_PORT} on the interface {INTERFACE}"
-            ),
-        }),
-    }
-}
-
-fn members(view: &View) -> impl Iterator<Item = &NodeName> {
-    view.spaces.values().flat_map(|it| it.members.keys())
-}
-
-/// Returns the first gap between any two nodes that run the lock manager or may hold locks.
-#[must_use]
-pub fn gap(view: &View) -> Option<Gap> {
-    let ends = view.ends.as_ref()?;
-    let nodes = BTreeSet::from_iter(ends.keys().chain(members(view)));
-    let from = |from: &&NodeName| nodes.iter().find_map(|to| gap_between(ends, from, to));
-    nodes.iter().find_map(from)
-}
-
-/// Returns whether the nodes are to switch. A node that is alone has proven nothing.
-#[must_use]
-pub fn works_everywhere(view: &View) -> bool {
-    view.ends.as_ref().is_some_and(|it| it.len() > 1) && gap(view).is_none()
-}
-
-/// Only the members of a lockspace can bar a node, so a node whose tunnel is broken keeps no other from starting.
-#[must_use]
-pub fn readiness(view: &View, me: &NodeName) -> Readiness {
-    let Some(ends) = &view.ends else {
-        return Readiness::Ready;
-    };
-    if members(view).any(|it| it == me) {
-        return Readiness::Ready;
-    }
-    let own = ends.get(me);
-    if own.is_some() && ends.values().all(|it| !it.is_used) {
-        return match ends.len() {
-            1 => Readiness::Ready,
-            _ => Readiness::Unencrypted,
+impl Tunnels {
+    fn gap_between(&self, from: &NodeName, to: &NodeName) -> Option<Gap> {
+        let end = |node: &NodeName| {
+            let end = self.ends.get(node).ok_or_else(|| silent(node))?;
+            let key = end.key.as_ref().map_err(|why| Gap {
+                what: format!("{node} cannot use WireGuard ({why})"),
+                next: format!("{node} needs the packages wireguard-tools and iproute2, and a kernel with the module wireguard"),
+            })?;
+            Ok((key, &end.reached))
         };
+        match (end(from), end(to)) {
+            (Err(gap), _) | (_, Err(gap)) => Some(gap),
+            (Ok((_, reached)), Ok((key, _))) => (from != to && reached.get(to) != Some(key)).then(|| Gap {
+                what: format!("{from} does not reach {to} through WireGuard"),
+                next: format!(
+                    "allow UDP port {PORT} between the nodes, and TCP ports {KERNEL_PORT} and {PLOCK_PORT} on the interface {INTERFACE}"
+                ),
+            }),
+        }
     }
-    let both_ways = |other| gap_between(ends, me, other).or_else(|| gap_between(ends, other, me));
-    let late = || {
-        gap(view).unwrap_or_else(|| Gap {
-            what: format!("{me} has not switched to WireGuard"),
-            next: format!("see the log of dlm_controld on {me}"),
-        })
-    };
-    let found = members(view).chain([me]).find_map(both_ways);
-    let found = found.or_else(|| own.is_some_and(|it| !it.is_used).then(late));
-    found.map_or(Readiness::Ready, Readiness::Barred)
+
+    fn gap_around<'n>(
+        &self,
+        node: &'n NodeName,
+        others: impl Iterator<Item = &'n NodeName>,
+    ) -> Option<Gap> {
+        let both_ways = |it| {
+            self.gap_between(node, it)
+                .or_else(|| self.gap_between(it, node))
+        };
+        others.chain([node]).find_map(both_ways)
+    }
+
+    /// Returns the first gap between any two ends.
+    #[must_use]
+    pub fn gap(&self) -> Option<Gap> {
+        let nodes = || self.ends.keys();
+        nodes().find_map(|node| self.gap_around(node, nodes()))
+    }
+
+    /// Returns whether the nodes can switch. A node that is alone has proven nothing.
+    #[must_use]
+    pub fn work_everywhere(&self) -> bool {
+        let have_ends = self.members.iter().all(|it| self.ends.contains_key(it));
+        self.ends.len() > 1 && have_ends && self.gap().is_none()
+    }
+
+    /// Returns why a node may join no lockspace. Only the members count, so a node whose tunnel is broken keeps no other one out. A member
+    /// without an end is lost, and the node waits for its fencing like the others.
+    #[must_use]
+    pub fn bar(&self, node: &NodeName) -> Option<Gap> {
+        if !self.are_required || self.members.contains(node) {
+            return None;
+        }
+        let members = self.members.iter().filter(|it| self.ends.contains_key(*it));
+        let is_used = self.ends.get(node).is_some_and(|it| it.is_used);
+        self.gap_around(node, members)
+            .or_else(|| (!is_used).then(|| silent(node)))
+    }
+
+    /// Says whether a node's lock manager has started. The coordinator can count a node in only once it has an end.
+    #[must_use]
+    pub fn readiness(&self, node: &NodeName) -> Readiness {
+        let Some(own) = self.ends.get(node) else {
+            return Readiness::Barred(silent(node));
+        };
+        let is_settled = own.is_used && self.gap_around(node, self.ends.keys()).is_none();
+        match self.bar(node) {
+            Some(gap) => Readiness::Barred(gap),
+            None if is_settled || self.ends.len() == 1 => Readiness::Ready,
+            None => Readiness::Soon,
+        }
+    }
+}
+
+fn silent(node: &NodeName) -> Gap {
+    Gap {
+        what: format!("dlm_controld on {node} has not prepared WireGuard"),
+        next: format!("see the log of dlm_controld on {node}"),
+    }
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "the lock manager needs its tunnel, but {}: {}",
+            self.what, self.next
+        )
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lockspaces::Member;
 
-    /// Each node has its name as its key, and comes with the nodes that it reaches. The nodes in `used` have switched.
-    fn view(nodes: &[(&str, &str)], used: &str, members: &str) -> View {
+    fn names(letters: &str) -> impl Iterator<Item = String> {
+        letters.chars().map(String::from)
+    }
+
+    /// Each node has its name as its key, and comes with the nodes that it reaches.
+    fn tunnels(nodes: &[(&str, &str)], members: &str, are_required: bool) -> Tunnels {
         let end = |(node, reached): &(&str, &str)| {
             let end = End {
                 address: String::new(),
                 key: Ok((*node).to_owned()),
-                reached: reached.chars().map(String::from).collect(),
-                is_used: used.contains(node),
+                reached: names(reached).map(|it| (it.as_str().into(), it)).collect(),
+                is_used: are_required,
             };
             (NodeName::from(*node), end)
         };
-        let mut view = View {
-            ends: Some(nodes.iter().map(end).collect()),
-            ..View::default()
-        };
-        let member = |node: char| (NodeName::from(&*node.to_string()), Member::default());
-        let space = view.spaces.entry("fs".to_owned()).or_default();
-        space.members = members.chars().map(member).collect();
-        view
-    }
-
-    fn barred_because(view: &View, node: &str) -> Option<String> {
-        match readiness(view, &node.into()) {
-            Readiness::Barred(gap) => Some(gap.what),
-            _ => None,
+        Tunnels {
+            ends: nodes.iter().map(end).collect(),
+            members: names(members).map(|it| it.as_str().into()).collect(),
+            are_required,
         }
     }
 
+    fn barred_because(tunnels: &Tunnels, node: &str) -> String {
+        tunnels
+            .bar(&node.into())
+            .map(|it| it.what)
+            .unwrap_or_default()
+    }
+
+    const PAIR: [(&str, &str); 2] = [("a", "b"), ("b", "a")];
+
     #[test]
     fn the_nodes_switch_only_when_each_reaches_every_other() {
-        let pair = [("a", "b"), ("b", "a")];
-        assert!(works_everywhere(&view(&pair, "", "ab")));
-        assert!(!works_everywhere(&view(&[("a", "")], "", "a")));
-        assert!(!works_everywhere(&view(&[("a", "b"), ("b", "")], "", "ab")));
-        let three = [("a", "bc"), ("b", "a"), ("c", "ab")];
-        assert!(!works_everywhere(&view(&three, "", "ab")));
-        // The third member is lost, or runs a daemon that knows no tunnel.
-        assert!(!works_everywhere(&view(&pair, "", "abc")));
-        let below_the_level = View::default();
-        assert!(!works_everywhere(&below_the_level));
-        assert_eq!(readiness(&below_the_level, &"a".into()), Readiness::Ready);
+        let switch =
+            |nodes: &[(&str, &str)], members| tunnels(nodes, members, false).work_everywhere();
+        assert!(switch(&PAIR, "ab"));
+        assert!(!switch(&[("a", "")], "a"));
+        assert!(!switch(&[("a", "b"), ("b", "")], "ab"));
+        assert!(!switch(&[("a", "bc"), ("b", "a"), ("c", "ab")], "ab"));
+        // The third member runs a daemon that knows no tunnel.
+        assert!(!switch(&PAIR, "abc"));
     }
 
     #[test]
     fn a_broken_tunnel_bars_no_node_of_a_cluster_that_has_never_switched() {
-        let view = view(&[("a", ""), ("b", "")], "", "a");
-        assert_eq!(readiness(&view, &"b".into()), Readiness::Unencrypted);
+        let tunnels = tunnels(&[("a", ""), ("b", "")], "a", false);
+        assert_eq!(tunnels.readiness(&"b".into()), Readiness::Soon);
     }
 
     #[test]
-    fn after_the_switch_a_node_starts_only_with_a_tunnel_to_every_member() {
-        let nodes = [("a", "b"), ("b", "a"), ("c", "")];
-        for used in ["ab", "abc"] {
-            let view = view(&nodes, used, "a");
-            let why = "c does not reach a through WireGuard";
-            assert_eq!(barred_because(&view, "c").as_deref(), Some(why));
-            assert_eq!(readiness(&view, &"b".into()), Readiness::Ready);
-        }
+    fn after_the_switch_a_node_needs_a_tunnel_to_every_member_that_is_not_lost() {
+        let tunnels = tunnels(&[("a", "b"), ("b", "a"), ("c", "")], "ad", true);
+        assert_eq!(
+            barred_because(&tunnels, "c"),
+            "c does not reach a through WireGuard"
+        );
+        assert_eq!(barred_because(&tunnels, "b"), "");
     }
 
     #[test]
     fn a_node_with_a_new_key_waits_until_the_members_have_reached_it() {
-        let mut view = view(&[("a", "b"), ("b", "a")], "ab", "a");
-        let ends = view.ends.as_mut().unwrap();
-        ends.get_mut("b").unwrap().key = Ok("new".to_owned());
-        let why = "a does not reach b through WireGuard";
-        assert_eq!(barred_because(&view, "b").as_deref(), Some(why));
+        let mut tunnels = tunnels(&PAIR, "a", true);
+        assert_eq!(tunnels.readiness(&"b".into()), Readiness::Ready);
+        tunnels.ends.get_mut("b").unwrap().key = Ok("new".to_owned());
+        assert_eq!(
+            barred_because(&tunnels, "b"),
+            "a does not reach b through WireGuard"
+        );
     }
 
     #[test]
-    fn a_new_node_switches_before_it_starts() {
-        let view = view(&[("a", "b"), ("b", "a")], "a", "a");
-        assert!(works_everywhere(&view));
-        assert!(barred_because(&view, "b").is_some());
+    fn a_node_without_wireguard_stays_out_even_if_it_comes_first() {
+        let mut tunnels = tunnels(&[("c", "")], "", true);
+        tunnels.ends.get_mut("c").unwrap().key = Err("no wg".to_owned());
+        assert_eq!(
+            barred_because(&tunnels, "c"),
+            "c cannot use WireGuard (no wg)"
+        );
     }
 }

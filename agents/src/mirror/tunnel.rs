@@ -18,7 +18,10 @@ pub(super) fn is_published(cluster: &Cluster) -> bool {
 pub(super) fn connect(cluster: &mut Cluster, other: &str) -> Result<[Ipv4Addr; 2], String> {
     let members = cluster.members()?;
     let own = members.get(&cluster.me).ok_or("this node is no member")?;
-    let peer_key = cluster.attribute(ATTRIBUTE).remove(other).map(str::to_owned);
+    let peer_key = cluster
+        .attribute(ATTRIBUTE)
+        .remove(other)
+        .map(str::to_owned);
     let interface = Interface::lock(cluster.config()?)?;
     let key = interface.open(own.raft_id)?;
     if let Some((key, member)) = peer_key.zip(members.get(other)) {

@@ -386,6 +386,7 @@ impl Lead<'_> {
             | Entry::FeatureLevel { .. }
             | Entry::FenceTook(_)
             | Entry::FencingSeen { .. }
+            | Entry::LocksEncrypted
             | Entry::Lockspace { .. }
             | Entry::MemberMoved(_)
             | Entry::Miswired(_)

@@ -21,7 +21,7 @@ use transport::{config::Config, members::List};
 
 /// Variants that the last release cannot decode. Each may be proposed or sent only once the cluster's feature level
 /// allows it (`protocol::level`), or in a new field, which that release skips.
-const BEHIND_A_LEVEL: &[Variant] = &[];
+const BEHIND_A_LEVEL: &[Variant] = &[("Entry", "LocksEncrypted")];
 
 /// A type that is stored or sent.
 struct Kind {

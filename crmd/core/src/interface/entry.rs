@@ -274,6 +274,8 @@ pub enum Entry {
         /// What the node does.
         change: protocol::lockspaces::Change,
     },
+    /// From now on, the kernels' lock managers talk only through WireGuard (safety.md, 57).
+    LocksEncrypted,
 }
 
 impl Entry {

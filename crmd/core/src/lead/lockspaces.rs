@@ -9,7 +9,7 @@ use crate::{
     entry::Entry,
     member::{
         Facts, Outbox,
-        lockspaces::{Blockers, Fault, refusal, reports},
+        lockspaces::{Blockers, Fault, refusal, reports, tunnels},
         reports::blocked_locks::obstacle_to_fencing,
     },
 };
@@ -64,35 +64,15 @@ impl LockKeeper {
 
     fn propose(&mut self, facts: &Facts, out: &mut Outbox) {
         let earlier = std::mem::take(&mut self.proposed);
-        for (node, report) in &reports(facts) {
-            let Some(life) = facts
-                .state
-                .members
-                .get(*node)
-                .and_then(|it| it.admitted.as_ref())
-            else {
-                continue;
-            };
-            for (name, change) in facts.state.lockspaces.wanted(node, life, report) {
-                if matches!(change, Change::Joined { .. }) && refusal(facts, node).is_some() {
-                    continue;
-                }
-                let (node, life) = ((*node).clone(), life.clone());
-                let entry = Entry::Lockspace {
-                    name,
-                    node,
-                    life,
-                    change,
-                };
-                let pending = earlier
-                    .iter()
-                    .find(|(it, ms)| *it == entry && *ms > facts.ms());
-                if pending.is_none() {
-                    out.propose(entry.clone());
-                }
-                let again_ms = pending.map_or(facts.ms() + RETRY_MS, |(_, ms)| *ms);
-                self.proposed.push((entry, again_ms));
+        for entry in wanted(facts, &earlier) {
+            let pending = earlier
+                .iter()
+                .find(|(it, ms)| *it == entry && *ms > facts.ms());
+            if pending.is_none() {
+                out.propose(entry.clone());
             }
+            let again_ms = pending.map_or(facts.ms() + RETRY_MS, |(_, ms)| *ms);
+            self.proposed.push((entry, again_ms));
         }
     }
 
@@ -146,6 +126,56 @@ impl LockKeeper {
             )
         })
     }
+}
+
+/// Returns the entries that the nodes' reports ask for. `earlier` ones may be committed at any moment.
+fn wanted(facts: &Facts, earlier: &[(Entry, u64)]) -> Vec<Entry> {
+    let (mut entries, reports) = (Vec::new(), reports(facts));
+    if reports.is_empty() {
+        return entries;
+    }
+    if !facts.state.lockspaces.are_encrypted
+        && tunnels(facts, |_| true).is_some_and(|it| it.work_everywhere())
+    {
+        entries.push(Entry::LocksEncrypted);
+    }
+    let mut tunnels = tunnels(facts, |it| facts.is_present(it)).unwrap_or_default();
+    tunnels
+        .members
+        .extend(earlier.iter().filter_map(|(entry, _)| match entry {
+            Entry::Lockspace {
+                node,
+                change: Change::Joined { .. },
+                ..
+            } => Some(node.clone()),
+            _ => None,
+        }));
+    for (node, report) in reports {
+        let Some(life) = facts
+            .state
+            .members
+            .get(node)
+            .and_then(|it| it.admitted.as_ref())
+        else {
+            continue;
+        };
+        for (name, change) in facts.state.lockspaces.wanted(node, life, &report) {
+            if matches!(change, Change::Joined { .. }) {
+                if refusal(facts, node).is_some() || tunnels.bar(node).is_some() {
+                    continue;
+                }
+                tunnels.members.insert(node.clone());
+            }
+            let (node, life) = (node.clone(), life.clone());
+            entries.push(Entry::Lockspace {
+                name,
+                node,
+                life,
+                change,
+            });
+        }
+    }
+    entries
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use protocol::{
     level::Level,
     lockspaces::{Report, View},
     request::Response,
+    wire::Tunnels,
 };
 use std::collections::BTreeMap;
 
@@ -75,8 +76,22 @@ pub(crate) fn reports(facts: &Facts) -> BTreeMap<&NodeName, Report> {
         .collect()
 }
 
+/// Returns the tunnels with the ends of the nodes that count, or `None` if the feature level allows no tunnel.
+pub(crate) fn tunnels(facts: &Facts, counts: impl Fn(&NodeName) -> bool) -> Option<Tunnels> {
+    let lockspaces = &facts.state.lockspaces;
+    let counting = reports(facts).into_iter().filter(|(node, _)| counts(node));
+    let members = lockspaces.all().values().flat_map(|it| it.members.keys());
+    (facts.state.level() >= Level::ENCRYPTED_LOCKS).then(|| Tunnels {
+        ends: counting
+            .filter_map(|(node, report)| Some((node.clone(), report.end?)))
+            .collect(),
+        members: members.cloned().collect(),
+        are_required: lockspaces.are_encrypted,
+    })
+}
+
 /// Returns `None` while this node's copy of the log may be old or wrong.
-pub(crate) fn view(facts: &Facts) -> Option<View> {
+fn view(facts: &Facts) -> Option<View> {
     let state = &facts.state;
     let is_expelled = !facts.permits().may_lock();
     let is_read = facts.raft.has_started() && !state.is_untrusted();
@@ -88,19 +103,20 @@ pub(crate) fn view(facts: &Facts) -> Option<View> {
         admitted.filter_map(|it| Some((node_id(it.member.raft_id)?, it.admitted.clone()?.id)));
     let spaces = state.lockspaces.all().clone();
     let locking = spaces.values().flat_map(|it| it.members.values());
-    let ends = || {
-        let present = reports(facts)
-            .into_iter()
-            .filter(|(node, _)| facts.is_present(node));
-        present
-            .filter_map(|(node, report)| Some((node.clone(), report.end?)))
-            .collect()
+    let tunnels = tunnels(facts, |it| facts.is_present(it));
+    // The agent asks for a refusal before there is a daemon that could make the tunnel.
+    let bar = || {
+        tunnels
+            .as_ref()
+            .filter(|_| are_open(facts))?
+            .bar(facts.me())
     };
+    let refusal = refusal(facts, facts.me()).or_else(|| Some(bar()?.to_string()));
     Some(View {
-        ends: (state.level() >= Level::ENCRYPTED_LOCKS).then(ends),
+        tunnels,
         position: state.position(),
         life: facts.identity.life.clone(),
-        refusal: refusal(facts, facts.me()),
+        refusal,
         is_expelled,
         living: admitted
             .chain(locking.map(|it| (it.id, it.life.id.clone())))

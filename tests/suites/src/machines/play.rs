@@ -118,9 +118,11 @@ impl Play {
         }
     }
 
-    /// Returns whether the next play uses the same guests.
+    /// Returns whether the next play uses the same guests. The play after the migration needs a cluster that has not switched to WireGuard.
     pub(super) fn leaves_guests_to(self, next: Self) -> bool {
-        self.ground() == next.ground() && matches!(next.ground(), Ground::Services | Ground::Locks)
+        self != Self::Gfs2Migration
+            && self.ground() == next.ground()
+            && matches!(next.ground(), Ground::Services | Ground::Locks)
     }
 
     fn script(self) -> (&'static str, Script) {

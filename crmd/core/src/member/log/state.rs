@@ -407,6 +407,7 @@ impl Replicated {
             Entry::Blank
             | Entry::FenceTook(_)
             | Entry::Continued(_)
+            | Entry::LocksEncrypted
             | Entry::Lockspace { .. }
             | Entry::PromotionsHeld
             | Entry::RebootEnded { .. }

@@ -3,7 +3,7 @@
 use crate::member::{
     Facts,
     findings::{CERTAIN_MS, Finding, LASTING_MS, SLOW_MS, finding},
-    lockspaces::{report_of, view},
+    lockspaces::{report_of, tunnels},
 };
 use protocol::{
     ids::NodeName,
@@ -30,27 +30,22 @@ pub(crate) fn concerns(facts: &Facts) -> Vec<Finding> {
                 .flat_map(|it| troubles(facts, node, &it.troubles)),
         );
     }
-    found.extend(unencrypted(facts));
+    found.extend(without_tunnel(facts));
     found
 }
 
-/// The nodes switch by themselves once the gap is closed.
-fn unencrypted(facts: &Facts) -> Option<Finding> {
-    let shared = facts
-        .state
-        .lockspaces
-        .all()
-        .values()
-        .filter(|it| it.members.len() > 1);
-    let mut members = shared.flat_map(|it| it.members.keys());
-    let node = members.find(|node| {
-        report_of(facts, node)
-            .and_then(|it| it.end)
-            .is_some_and(|it| !it.is_used)
-    })?;
-    let Gap { what, next } = wire::gap(&view(facts)?)?;
-    let what = format!("The lock manager's traffic is not encrypted, because {what}");
-    Some(finding(KIND, node, SLOW_MS, what, next).hidden())
+/// The nodes go on by themselves once the gap is closed.
+fn without_tunnel(facts: &Facts) -> Option<Finding> {
+    let tunnels = tunnels(facts, |it| facts.is_present(it))?;
+    let Gap { what, next } = tunnels.gap()?;
+    let what = match tunnels.are_required {
+        true => format!("Not every node can use the shared storage, because {what}"),
+        false if tunnels.members.len() > 1 => {
+            format!("The lock manager's traffic is not encrypted, because {what}")
+        }
+        false => return None,
+    };
+    Some(finding(KIND, facts.me(), SLOW_MS, what, next).hidden())
 }
 
 /// Returns why the cluster does not fence a node by itself now, and the command that changes that.
@@ -173,8 +168,7 @@ fn troubles(facts: &Facts, node: &NodeName, troubles: &Troubles) -> Vec<Finding>
         facts.state.lockspaces.include(peer) && (*peer == facts.me() || facts.ms() < fresh_until_ms)
     };
     let unreachable = troubles.unreachable.iter().filter(is_heard).map(|peer| {
-        let is_encrypted = report_of(facts, node).and_then(|it| it.end).is_some_and(|it| it.is_used);
-        let ports = match is_encrypted {
+        let ports = match facts.state.lockspaces.are_encrypted {
             true => format!("TCP port {KERNEL_PORT} on the interface {}, and UDP port {}", wire::INTERFACE, wire::PORT),
             false => format!("TCP port {KERNEL_PORT}"),
         };

@@ -64,6 +64,10 @@ pub(in crate::machines) fn switch(stage: &mut Stage, workload: &Workload) -> Res
         seen.to_string(),
     );
 
+    // Red Hat's systems filter strictly.
+    on_each(&members, |node| {
+        node.ask("echo 1 | tee /proc/sys/net/ipv4/conf/*/rp_filter")
+    })?;
     unblock(cluster.alpha())?;
     until("every node has switched", || {
         on_each(&members, |node| node.ask("ip rule | grep 'dport 21064'"))
@@ -77,12 +81,13 @@ pub(in crate::machines) fn switch(stage: &mut Stage, workload: &Workload) -> Res
         .alpha()
         .types("systemctl restart systemd-networkd")?;
     workload.goes_on()?;
-    stays_out(stage, follower(cluster)?).map(|()| Expected::default())
+    Ok(Expected::default())
 }
 
 /// A node whose tunnel no longer works neither falls back nor has a node fenced.
-fn stays_out(stage: &mut Stage, node: &Guest) -> Result {
-    let (cluster, name) = (stage.cluster, node.name);
+pub(in crate::machines) fn stays_out(stage: &mut Stage, _: &Workload) -> Result<Expected> {
+    let (cluster, node) = (stage.cluster, follower(stage.cluster)?);
+    let name = node.name;
     let start_within = |time| {
         node.types(&format!(
             "systole service set {MANAGER} --op start.timeout={time} --yes --hold 0 --timeout 5min"
@@ -95,12 +100,12 @@ fn stays_out(stage: &mut Stage, node: &Guest) -> Result {
     node.types(&format!("crm_standby --node {name} --delete"))?;
     println!(
         "{}",
-        status_says(node, "the lock manager is encrypted, but")?
+        status_says(node, "the lock manager needs its tunnel")?
     );
     let mounted = node.ask(&format!("findmnt {DIRECTORY} || true"))?;
     stage.same("that node mounts nothing", mounted, "");
     unblock(node)?;
     node.types("crm_resource --cleanup")?;
     cluster.settle()?;
-    start_within("5min")
+    start_within("5min").map(|()| Expected::default())
 }

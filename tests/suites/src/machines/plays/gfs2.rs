@@ -20,6 +20,8 @@ use clap::ValueEnum;
 pub(in crate::machines) enum Step {
     /// Mount while WireGuard is blocked, and then let the nodes switch to it
     Encryption,
+    /// Block WireGuard on a node before it mounts
+    NoTunnel,
     /// Kill dlm_controld and crmd on each node
     Kills,
     /// Install the package again on each node
@@ -52,6 +54,7 @@ impl Step {
     fn script(self) -> (&'static str, Script) {
         match self {
             Self::Encryption => ("encryption", encryption::switch),
+            Self::NoTunnel => ("no-tunnel", encryption::stays_out),
             Self::Kills => ("kills", kills),
             Self::Upgrade => ("upgrade", upgrade),
             Self::Maintenance => ("maintenance", maintenance),
@@ -78,16 +81,13 @@ pub(in crate::machines) fn pair(stage: &mut Stage) -> Result {
 
 fn play(stage: &mut Stage, size: usize) -> Result {
     let (cluster, disk) = (stage.cluster, locks::disk("gfs2"));
+    let is_new = !cluster.is_founded();
     locks::cluster_of(cluster, size)?;
     locks::make_gfs2(cluster, &disk)?;
     let workload = Workload::on(&cluster.members())?;
     let chosen = stage.steps;
     let is_chosen = |step| chosen.is_empty() || chosen.contains(step);
-    // A node that has switched in an earlier play would not mount without the tunnel.
-    if is_chosen(&Step::Encryption) {
-        on_each(&cluster.members(), |node| {
-            node.ask("rm -f /var/lib/systole/locks.encrypted")
-        })?;
+    if is_new && is_chosen(&Step::Encryption) {
         encryption::block(cluster.alpha())?;
     }
     stage.step("mount", |stage| {
@@ -101,7 +101,8 @@ fn play(stage: &mut Stage, size: usize) -> Result {
         Ok(Expected::default())
     })?;
     for step in Step::value_variants() {
-        if is_chosen(step) {
+        // A cluster switches only once.
+        if is_chosen(step) && (is_new || *step != Step::Encryption) {
             let (name, script) = step.script();
             stage.step(name, |stage| {
                 let expected = script(stage, &workload)?;

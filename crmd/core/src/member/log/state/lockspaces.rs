@@ -21,11 +21,13 @@ pub(crate) struct Lockspaces {
     by_name: BTreeMap<String, Lockspace>,
     /// The id of the lockspace that was created last.
     last_id: u32,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) are_encrypted: bool,
 }
 
 impl Lockspaces {
     pub(super) fn is_unused(&self) -> bool {
-        self.last_id == 0
+        *self == Self::default()
     }
 
     pub(crate) fn all(&self) -> &BTreeMap<String, Lockspace> {
@@ -116,6 +118,7 @@ impl Lockspaces {
                     self.change(now, name, (node, id, life), change);
                 }
             }
+            Entry::LocksEncrypted => self.are_encrypted = true,
             // A node that has left is admitted again without any fencing. Only another boot id shows that its kernel is a new one.
             Entry::Admitted { node, life } => {
                 if let Some(state) = members.get(node).filter(|it| it.is_active_in(life)) {
