@@ -23,6 +23,8 @@ use transport::{config::Config, members::Members, wireguard::Interface};
 
 /// The number of the routing table.
 const TABLE: u16 = wire::PORT;
+/// The number of the protocol. `ip` knows its name only if the machine has `/etc/protocols`.
+const TCP: u8 = 6;
 /// The port from which a trial calls the other daemon. No firewall needs to open it.
 const TRIAL_PORT: u16 = 21066;
 const TRIAL_LIMIT: Duration = Duration::from_secs(1);
@@ -165,7 +167,7 @@ impl Keeper {
             .filter(|it| !present.contains(&format!("{it} lookup")))
         {
             interface.run(&format!(
-                "{ip} rule add priority 1 iif lo ipproto tcp {ports} table {TABLE} protocol kernel"
+                "{ip} rule add priority 1 iif lo ipproto {TCP} {ports} table {TABLE} protocol kernel"
             ))?;
         }
         Ok(key)

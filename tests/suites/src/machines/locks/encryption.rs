@@ -45,7 +45,7 @@ fn status_says(node: &Guest, words: &str) -> Result<String> {
 }
 
 /// The file system has been mounted while the first node blocked WireGuard, so the cluster is like one that has just been upgraded.
-pub(in crate::machines) fn switch(stage: &mut Stage, workload: &Workload) -> Result<Expected> {
+pub(in crate::machines) fn switch(stage: &mut Stage, workload: &Workload) -> Result {
     let (cluster, members) = (stage.cluster, stage.cluster.members());
     let runs = || on_each(&members, |node| workload.run_of(node));
     let before = runs()?;
@@ -80,8 +80,7 @@ pub(in crate::machines) fn switch(stage: &mut Stage, workload: &Workload) -> Res
     cluster
         .alpha()
         .types("systemctl restart systemd-networkd")?;
-    workload.goes_on()?;
-    Ok(Expected::default())
+    workload.goes_on()
 }
 
 /// A node whose tunnel no longer works neither falls back nor has a node fenced.

@@ -18,8 +18,6 @@ use clap::ValueEnum;
 /// The steps run in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(in crate::machines) enum Step {
-    /// Mount while WireGuard is blocked, and then let the nodes switch to it
-    Encryption,
     /// Block WireGuard on a node before it mounts
     NoTunnel,
     /// Kill dlm_controld and crmd on each node
@@ -53,7 +51,6 @@ type Script = fn(&mut Stage, &Workload) -> Result<Expected>;
 impl Step {
     fn script(self) -> (&'static str, Script) {
         match self {
-            Self::Encryption => ("encryption", encryption::switch),
             Self::NoTunnel => ("no-tunnel", encryption::stays_out),
             Self::Kills => ("kills", kills),
             Self::Upgrade => ("upgrade", upgrade),
@@ -85,12 +82,11 @@ fn play(stage: &mut Stage, size: usize) -> Result {
     locks::cluster_of(cluster, size)?;
     locks::make_gfs2(cluster, &disk)?;
     let workload = Workload::on(&cluster.members())?;
-    let chosen = stage.steps;
-    let is_chosen = |step| chosen.is_empty() || chosen.contains(step);
-    if is_new && is_chosen(&Step::Encryption) {
-        encryption::block(cluster.alpha())?;
-    }
     stage.step("mount", |stage| {
+        // A cluster switches to WireGuard only once.
+        if is_new {
+            encryption::block(cluster.alpha())?;
+        }
         locks::add_gfs2(cluster, &disk, "")?;
         locks::add_writer(cluster)?;
         workload.goes_on()?;
@@ -98,11 +94,14 @@ fn play(stage: &mut Stage, size: usize) -> Result {
         let is_named = |line: &str| line.split_whitespace().eq(["name", "shared"]);
         let what = "dlm_tool lists the lockspace";
         stage.check(what, listed.lines().any(is_named), &listed);
+        if is_new {
+            encryption::switch(stage, &workload)?;
+        }
         Ok(Expected::default())
     })?;
+    let chosen = stage.steps;
     for step in Step::value_variants() {
-        // A cluster switches only once.
-        if is_chosen(step) && (is_new || *step != Step::Encryption) {
+        if chosen.is_empty() || chosen.contains(step) {
             let (name, script) = step.script();
             stage.step(name, |stage| {
                 let expected = script(stage, &workload)?;
