@@ -130,7 +130,12 @@ fn end_users(folder: &Path, signal: Signal) {
         if open.chain([own.join("cwd")]).any(is_ours)
             || process.text("maps").is_some_and(|it| it.contains(&mapped))
         {
-            programs::signal(process.pid(), signal);
+            let (pid, name) = (process.pid(), process.name().unwrap_or_default());
+            eprintln!(
+                "ending {name} ({pid}), which keeps {} busy",
+                folder.display()
+            );
+            programs::signal(pid, signal);
         }
     }
 }
@@ -224,6 +229,14 @@ pub(super) fn set_aside(directory: &str, now_s: i64) -> Result<Option<PathBuf>, 
         Ok(Some(above.join(SET_ASIDE).join(new_name)))
     };
     work().map_err(|error| format!("cannot set {directory} aside: {error}"))
+}
+
+/// Returns the line for the history after [`set_aside`].
+pub(super) fn whereabouts(directory: &str, place: &Path) -> String {
+    format!(
+        "the former content of {directory} is now in {}",
+        place.display()
+    )
 }
 
 #[cfg(test)]

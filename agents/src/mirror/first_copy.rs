@@ -86,16 +86,21 @@ pub(super) fn work(call: &Call, settings: &Settings) -> Result<(), String> {
         .write(call)
 }
 
+/// Returns the ids of the resources that start after the promotion of a clone.
+pub(super) fn users<'d>(document: &'d Element, clone: &'d str) -> impl Iterator<Item = &'d str> {
+    let orders = document
+        .descendants()
+        .filter(move |it| it.name() == "rsc_order" && it.attr("first") == Some(clone));
+    orders.filter_map(|it| it.attr("then"))
+}
+
 /// Returns whether some resources start after the promotion of a clone, and all of them are known to be stopped.
 pub(super) fn are_users_stopped(document: &Element, clone: &str) -> bool {
     let (view, probes) = (
         View::of(document, now_s()),
         Probes::to_come(document, now_s()),
     );
-    let orders = document
-        .descendants()
-        .filter(|it| it.name() == "rsc_order" && it.attr("first") == Some(clone));
-    let users = Vec::from_iter(orders.filter_map(|it| view.find(it.attr("then")?)));
+    let users = Vec::from_iter(users(document, clone).filter_map(|id| view.find(id)));
     let is_stopped = |user: &_| {
         let mut parts = view
             .primitives(*user)

@@ -317,11 +317,7 @@ impl<'i> Instance<'i> {
             return Ok(());
         }
         if let Some(place) = directory::set_aside(&self.settings.directory, now_s())? {
-            let what = format!(
-                "the former content of {} is now in {}",
-                self.settings.directory,
-                place.display()
-            );
+            let what = directory::whereabouts(&self.settings.directory, &place);
             log(Cluster::connect(self.call).and_then(|mut it| it.tell_history(&what)));
         }
         volume.has_set_aside = true;

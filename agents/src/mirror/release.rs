@@ -1,7 +1,7 @@
 //! Turns a current copy into a plain directory when its mirror is removed. The volume of an outdated copy is left as it is.
 
 use super::{directory, first_copy, instance::stored_record, rules, volume::Volume};
-use crate::{call::Call, cluster::Cluster};
+use crate::{call::Call, cluster::Cluster, replicated::log};
 use client::time::now_s;
 
 /// What follows the id of the primitive in the name of the node attribute that says that the files are in their directory.
@@ -29,7 +29,9 @@ pub(super) fn at_probe(call: &Call) -> Result<(), String> {
         Some(mut volume) => {
             // An attempt that has failed, as on a full disk, is taken up where it has ended.
             if !volume.is_being_released {
-                directory::set_aside(&volume.directory, now_s())?;
+                if let Some(place) = directory::set_aside(&volume.directory, now_s())? {
+                    log(cluster.tell_history(&directory::whereabouts(&volume.directory, &place)));
+                }
                 volume.is_being_released = true;
                 volume.save()?;
             }

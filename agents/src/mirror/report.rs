@@ -35,6 +35,8 @@ pub(super) struct Situation<'s> {
     pub(super) record: Option<&'s Record>,
     pub(super) seen: &'s Seen,
     pub(super) first_pass: Outcome,
+    /// This node has the first copy, and no service is tied to the mirror.
+    pub(super) is_unused: bool,
     /// Some copy has a promotion score.
     pub(super) has_candidate: bool,
     /// What the other node reports.
@@ -118,10 +120,12 @@ impl Situation<'_> {
     fn state(&self) -> State {
         let (seen, me) = (self.seen, self.nodes[0]);
         let has_primary = self.peer.is_some_and(|it| it.state == State::Primary);
+        // The last pass stops the service, and would be slow beside DRBD's own first copy.
         let is_filling = self
             .record
             .is_some_and(|it| rules::is_first(it) && it.chooses(me))
-            && !matches!(self.first_pass, Outcome::Done { .. });
+            && (!matches!(self.first_pass, Outcome::Done { .. })
+                || seen.peer_disk == Disk::Inconsistent);
         match (seen.link, seen.disk) {
             _ if self.file_system.is_some() => State::Primary,
             _ if is_filling => State::Copying,
@@ -169,6 +173,12 @@ impl Situation<'_> {
                 format!("{directory} has no second copy, because {other} is no longer a member"),
                 format!(
                     "let a node of that name join, or name another: systole service set {clone} --mirror-nodes {me},NODE"
+                ),
+            )),
+            State::Waiting if self.is_unused => Some(Advice::new(
+                format!("{directory} has been copied, but its service does not use the mirror yet"),
+                format!(
+                    "repeat the command with --replicate {directory}; or to give up: systole service remove {clone}"
                 ),
             )),
             State::Waiting if !self.has_candidate => self.lack_of_primary(),

@@ -50,6 +50,8 @@ pub struct Site {
 pub struct Content {
     /// Why the directory cannot be mirrored.
     pub obstacle: Option<String>,
+    /// The node has no such directory.
+    pub is_missing: bool,
     /// The room that its files need.
     pub bytes: u64,
     /// Whether any of its files has content.
@@ -130,6 +132,7 @@ impl Content {
             ..Self::default()
         };
         let (nearest, mut ids) = (existing(path), BTreeSet::new());
+        content.is_missing = nearest != path;
         let mount = host::mounts::all()
             .into_iter()
             .find(|it| it.folder.starts_with(path));

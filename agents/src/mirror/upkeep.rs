@@ -72,13 +72,15 @@ impl Instance<'_> {
         }
         let is_current = record.as_ref().is_some_and(|it| it.holds(&me));
         let mut errors = vec![self.reconnect(&mut cluster, &volume, &seen, is_current)];
-        let mut may_promote = false;
+        let (mut may_promote, mut is_unused) = (false, false);
         if let Some(record) = &record {
             errors.push(volume.remember(record));
             may_promote = rules::may_promote(record, &me, volume.lineage, &seen);
             if rules::is_first(record) && record.chooses(&me) {
+                let (document, clone) = (cluster.document()?, cluster.service());
                 may_promote &= self.make_first_pass(&seen)?
-                    && first_copy::are_users_stopped(&cluster.document()?, &cluster.service());
+                    && first_copy::are_users_stopped(&document, &clone);
+                is_unused = first_copy::users(&document, &clone).next().is_none();
             } else if record.system != 0 && is_current && !self.is_promoted() {
                 errors.push(self.set_aside(&mut volume));
             }
@@ -115,6 +117,7 @@ impl Instance<'_> {
             record: record.as_ref(),
             seen: &seen,
             first_pass: Outcome::read(self.call),
+            is_unused,
             has_candidate: has_score || cluster.scores().get(other).is_some_and(|it| *it != NEVER),
             peer: peer.as_ref(),
             apart_ms: self.state.apart_since_ms.map_or(0, |it| now_ms() - it),

@@ -12,6 +12,7 @@ mod halves;
 mod in_progress;
 mod instances;
 mod joins;
+mod lock_tunnels;
 mod migrations;
 mod minority;
 mod options;

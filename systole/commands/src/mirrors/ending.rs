@@ -110,6 +110,16 @@ impl Ending {
         }
     }
 
+    /// Says where the files are after the removal.
+    pub(crate) fn whereabouts(&self) -> String {
+        let Self {
+            node, directory, ..
+        } = self;
+        format!(
+            "On {node}, {directory} is a plain directory with the files of the mirror. A node without a current copy has kept its volume."
+        )
+    }
+
     /// Says what [`Self::confine`] does.
     pub(crate) fn consequence(&self) -> Option<String> {
         let (
@@ -119,7 +129,7 @@ impl Ending {
             },
         ) = (self.user.as_ref()?, self);
         Some(format!(
-            "{service} will run only on {node}, which has the files of {directory}. The constraint {} sees to that.",
+            "{service} STOPS while the files of {directory} are copied back. It then runs only on {node}, which has those files. The constraint {} sees to that.",
             confinement_id(service)
         ))
     }

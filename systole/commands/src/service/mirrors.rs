@@ -141,6 +141,11 @@ impl Plan {
         let (first_node, sizes) = situation
             .decide()
             .map_err(|text| Failure::new(exit::CONFIG, format!("nothing was changed: {text}")))?;
+        if let Some(node) =
+            place(&view, &(service.to_owned(), false)).filter(|it| *it != first_node)
+        {
+            plan.sentences.push(format!("Warning: {service} runs on {node}, and will NO LONGER HAVE the files that it uses there."));
+        }
         let mut whole = configuration.clone();
         for (directory, bytes) in new.iter().zip(sizes) {
             data::refuse_overlap(&whole, directory, "")?;
@@ -221,13 +226,13 @@ impl Plan {
             let view = View::of(&document, time::now_s());
             let mut copies = diagnosis::copies::all(&document, &view);
             copies.retain(|it| self.clones.contains(&it.resource));
-            let done = copies
+            let (done, others): (Vec<_>, Vec<_>) = copies
                 .iter()
-                .filter(|it| it.node == *node && it.report.state != State::Copying);
-            if done.count() == self.clones.len() {
+                .partition(|it| it.node == *node && it.report.state != State::Copying);
+            if done.len() == self.clones.len() {
                 return Ok(());
             }
-            let mut problems = in_lines(copies.iter().filter_map(|it| it.report.problem.as_ref()))
+            let mut problems = in_lines(others.iter().filter_map(|it| it.report.problem.as_ref()))
                 + &parts::failures(&view, &self.clones);
             if problems.is_empty()
                 && copies.len() < 2 * self.clones.len()

@@ -59,7 +59,8 @@ impl Remove {
             ));
         }
         let resources = Vec::from_iter(own.into_iter().chain(manager));
-        for mirror in Ending::among(&document, &resources) {
+        let mirrors = Ending::among(&document, &resources);
+        for mirror in &mirrors {
             if !self.force && !source.is_file() {
                 mirror.check_node(&View::of(&document, time::now_s()))?;
             }
@@ -83,6 +84,9 @@ impl Remove {
         report.line(&format!(
             "{name} was stopped and removed. Its files and data are still there."
         ));
+        if !self.force && !source.is_file() {
+            mirrors.iter().for_each(|it| report.line(&it.whereabouts()));
+        }
         Ok(exit::OK)
     }
 }

@@ -50,6 +50,15 @@ impl Situation<'_> {
                     note.display()
                 ));
             }
+            if self.sites.values().all(|it| {
+                it.directories
+                    .get(directory)
+                    .is_some_and(|it| it.is_missing)
+            }) {
+                return Err(format!(
+                    "neither node has the directory {directory}. If the name is right, create it first"
+                ));
+            }
             self.have_same_owners((&node, site), directory, content)?;
             sizes.push(self.size(directory, content, sizes.iter().sum())?);
         }
@@ -81,10 +90,24 @@ impl Situation<'_> {
                 "only {only} has files in {}, but the service is on another node. To take those files: --from {only}",
                 self.directories.join(", ")
             )),
-            [(one, its), (other, others)] if !is_same(its, others) => Err(format!(
-                "{one} and {other} have different files in {}. Choose whose files count with --from {one} or --from {other}. The others are set aside",
-                self.directories.join(", ")
-            )),
+            [(one, its), (other, others)] if !is_same(its, others) => {
+                let directories = self.directories.join(", ");
+                Err(
+                    match self
+                        .running_on
+                        .as_ref()
+                        .filter(|it| self.sites.contains_key(*it))
+                    {
+                        Some(node) => format!(
+                            "{one} and {other} have different files in {directories}. To keep those of {node}, which is the service's node: --from {node}. \
+                         The files of the node that you do not name are set aside"
+                        ),
+                        None => format!(
+                            "{one} and {other} have different files in {directories}. Choose whose files count with --from {one} or --from {other}. The others are set aside"
+                        ),
+                    },
+                )
+            }
             _ => {
                 let mut liked = self
                     .running_on
@@ -246,6 +269,19 @@ mod tests {
                 .contains("--from a or --from b")
         );
         assert_eq!(node(["1", "2"], Some("a")).unwrap(), "a");
+    }
+
+    #[test]
+    fn a_mistyped_directory_is_refused() {
+        let missing_on = |nodes: &str| {
+            decide(["", ""], None, |node, site| {
+                site.directories
+                    .values_mut()
+                    .for_each(|it| it.is_missing = nodes.contains(node))
+            })
+        };
+        assert!(missing_on("ab").unwrap_err().contains("neither node has"));
+        assert!(missing_on("a").is_ok());
     }
 
     #[test]
