@@ -52,7 +52,7 @@ fn report(stage: &mut Stage, node: &str, reaches: Option<&str>, mounts: bool) {
     } else {
         let (status, text) = (
             stage.statuses.entry(node.to_owned()).or_default(),
-            serde_json::to_string(&report).unwrap(),
+            serde_json::json!(report).to_string(),
         );
         status.stamp.sequence += 1;
         status
