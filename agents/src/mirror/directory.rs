@@ -271,7 +271,7 @@ mod tests {
         let (shop, image) = (format!("{at}/shop"), format!("{at}/volume.img"));
         let on_volume =
             |work: &dyn Fn(&str) -> Result<(), String>| staged(&image, top.path(), work);
-        if let Err(why) = on_volume(&|_| Ok(())) {
+        if let Err(why) = sh("mkdir trial; mount volume.img trial; umount trial") {
             return eprintln!("skipped: {why}");
         }
         sh("cd shop; echo old >mapped; echo gone >gone; echo up >upload; ln upload twin; ln -s upload link; chown 33:34 upload; chmod 640 upload")
