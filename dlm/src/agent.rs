@@ -191,7 +191,7 @@ async fn stop(config: &Config) -> Result<Code> {
     match comes_true(|| matches!(lock::holder(&config.paths.lock_file(NAME)), Ok(None))).await {
         true => {
             // A failed stop would have the node fenced, and the rules harm no resource.
-            if let Err(error) = tunnel::end(config) {
+            if let Err(error) = tunnel::end() {
                 eprintln!("cannot remove the routing rules of the lock manager: {error}");
             }
             Ok(Code::Success)

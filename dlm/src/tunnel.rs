@@ -19,7 +19,11 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::sync::watch;
-use transport::{config::Config, members::Members, wireguard::Interface};
+use transport::{
+    config::Config,
+    members::Members,
+    wireguard::{self, Interface},
+};
 
 /// The number of the routing table.
 const TABLE: u16 = wire::PORT;
@@ -28,6 +32,8 @@ const TCP: u8 = 6;
 /// The port from which a trial calls the other daemon. No firewall needs to open it.
 const TRIAL_PORT: u16 = 21066;
 const TRIAL_LIMIT: Duration = Duration::from_secs(1);
+/// The removal of the rules is part of a stop, which must not time out.
+const REMOVAL_LIMIT: Duration = Duration::from_secs(3);
 /// The pause between two rounds while the nodes are finding each other, and afterwards.
 const SOON: Duration = Duration::from_secs(2);
 const SELDOM: Duration = Duration::from_secs(15);
@@ -91,12 +97,12 @@ pub(crate) fn keep(
     Ok((sender, receiver))
 }
 
-/// Removes the rules, so that they are in the way of no other lock manager.
-pub(crate) fn end(config: &Config) -> Result {
+/// Removes the rules, so that they are in the way of no other lock manager. The daemon has ended, so nothing else changes them.
+pub(crate) fn end() -> Result {
     let script = format!(
         "for family in -4 -6; do while ip $family rule delete table {TABLE}; do :; done; done"
     );
-    Ok(Interface::lock(config)?.run(&script).map(drop)?)
+    Ok(wireguard::run(&script, REMOVAL_LIMIT).map(drop)?)
 }
 
 impl Keeper {

@@ -21,12 +21,32 @@ const MTU: u32 = 1320;
 const TURN_S: u64 = 10;
 /// How long an answer through the tunnel may take.
 const ANSWER: Duration = Duration::from_millis(300);
+/// How long a script may hold the interface. The first one loads the kernel's module.
+const SCRIPT_LIMIT: Duration = Duration::from_secs(60);
 
 /// Returns a member's address inside the tunnel. The range is link-local, and is none that a cloud uses for its own services.
 #[must_use]
 pub fn address(raft_id: u64) -> Ipv4Addr {
     let [.., high, low] = (raft_id % 2048).to_be_bytes();
     Ipv4Addr::new(169, 254, 56 + high, low)
+}
+
+/// Runs a script of the shell, and returns what it prints.
+///
+/// # Errors
+/// A command of the script has failed, or the script has been killed because it took longer than `limit`.
+pub fn run(script: &str, limit: Duration) -> Result<String, String> {
+    let seconds = limit.as_secs_f32().to_string();
+    let mut command = Command::new("timeout");
+    command.args(["--signal=KILL", &seconds, "sh", "-ec", script]);
+    let output = command.output();
+    let output = output.map_err(|error| format!("cannot run sh: {error}"))?;
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    match output.status.code() {
+        Some(0) => Ok(text(&output.stdout)),
+        Some(_) => Err(text(&output.stderr).replace('\n', " ")),
+        None => Err(format!("ip or wg has not answered within {seconds} s")),
+    }
 }
 
 /// The right to change the interface, which the mirrors and the lock manager share.
@@ -46,18 +66,12 @@ impl Interface {
         locked.map_err(|error| format!("cannot lock the tunnel: {error}"))
     }
 
-    /// Runs a script of the shell, and returns what it prints.
+    /// Runs a script that changes the interface, and returns what it prints.
     ///
     /// # Errors
-    /// A command of the script has failed.
+    /// As [`run`].
     pub fn run(&self, script: &str) -> Result<String, String> {
-        let output = Command::new("sh").args(["-ec", script]).output();
-        let output = output.map_err(|error| format!("cannot run sh: {error}"))?;
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-        match output.status.success() {
-            true => Ok(text(&output.stdout)),
-            false => Err(text(&output.stderr).replace('\n', " ")),
-        }
+        run(script, SCRIPT_LIMIT)
     }
 
     /// Makes the interface if it is missing, and returns its public key.
@@ -143,4 +157,15 @@ impl Interface {
 fn answers(inside: Ipv4Addr) -> bool {
     let error = TcpStream::connect_timeout(&(inside, PORT).into(), ANSWER).err();
     error.is_none_or(|it| it.kind() == ErrorKind::ConnectionRefused)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_script_that_hangs_is_ended_with_its_children() {
+        let ended = run("sleep 600 | sleep 600", Duration::from_millis(500));
+        assert_eq!(ended.unwrap_err(), "ip or wg has not answered within 0.5 s");
+    }
 }
