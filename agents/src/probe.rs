@@ -337,7 +337,11 @@ async fn run(script: &Script, limit: Duration) -> Result<(), String> {
             let last = said.lines().last().map(|line| format!(": {line}"));
             Err(format!("exit code {code}{}", last.unwrap_or_default()))
         }
-        _ => Err("it did not finish".to_owned()),
+        End::Signalled(number) => Err(format!(
+            "it was killed by {}",
+            crate::programs::signal_name(number)
+        )),
+        End::TimedOut | End::Cancelled => Err("it did not finish".to_owned()),
     }
 }
 

@@ -131,6 +131,12 @@ impl Owner {
     }
 }
 
+/// Returns the name of a signal, such as `SIGKILL`.
+pub(crate) fn signal_name(number: i32) -> String {
+    let known = nix::sys::signal::Signal::try_from(number);
+    known.map_or_else(|_| format!("signal {number}"), |it| it.to_string())
+}
+
 /// Runs a program as the caller, and returns what it prints.
 pub(crate) fn output(command: &mut Command, until: Instant) -> Result<String, Mishap> {
     let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());

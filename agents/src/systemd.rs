@@ -45,6 +45,9 @@ const FIRST_MOMENTS: Duration = Duration::from_millis(500);
 /// How far before a monitor the quotes from the journal may begin.
 const JOURNAL_OF_A_MONITOR: Duration = Duration::from_secs(30);
 
+/// How far the dependencies of a unit are searched for the one that has failed.
+const MOST_DEPENDENCY_LEVELS: usize = 4;
+
 /// One operation on one unit.
 #[derive(Clone, Debug)]
 struct Operation {
@@ -147,7 +150,18 @@ impl Operation {
         }
         if let Err(failure) = self.manager.run(Job::Start, self.name()) {
             let unit = self.manager.look_or_guess(self.name());
-            return Err(explained(failure, &unit.id));
+            return Err(
+                match self.failed_dependency(&unit, MOST_DEPENDENCY_LEVELS) {
+                    Some((cause, defect)) => {
+                        let text = format!(
+                            "the start of {} has failed, because it needs {}, which {defect}",
+                            unit.name, cause.name
+                        );
+                        explained(Failure::new(failure.code, text), &cause.id)
+                    }
+                    None => explained(failure, &unit.id),
+                },
+            );
         }
         // Only now has systemd loaded the units that this one pulls in, with their order.
         if drop_ins::protect(self) {
@@ -165,6 +179,16 @@ impl Operation {
         }
         let failure = unit.failure_after_start();
         failure.map_or(Ok(()), |text| Err(explained(text.into(), &unit.id)))
+    }
+
+    /// Returns a unit that a failed start has needed and has not got, with what is wrong with it.
+    fn failed_dependency(&self, unit: &Unit, levels: usize) -> Option<(Unit, String)> {
+        let names = unit.required.iter().filter(|_| levels > 0);
+        let required = names.map(|name| self.manager.look_or_guess(name));
+        required.filter(Unit::is_down).find_map(|needed| {
+            let deeper = self.failed_dependency(&needed, levels - 1);
+            deeper.or_else(|| needed.defect().map(|defect| (needed, defect)))
+        })
     }
 
     /// Has the files of the unit watched, and those of the units that stop with it.

@@ -139,8 +139,9 @@ fn examine(operation: &Operation, part: &Unit) -> Part {
     if !part.is("active") {
         return match has_failed {
             true if record.evidence.is_some() => Part::Lost(format!(
-                "{name} has ended with the result '{}'",
-                part.result
+                "{name} has ended with the result '{}'{}",
+                part.result,
+                part.killing()
             )),
             true if part.kind != "oneshot" => Part::Unstarted,
             false if record.has_had_server() && part.triggered_by.is_empty() => {

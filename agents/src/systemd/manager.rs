@@ -237,6 +237,7 @@ fn unit_from(name: &str, properties: &HashMap<&str, Variant<'_>>) -> Unit {
         conditions: properties.get("Conditions").map_or_default(conditions),
         needs_reload: flag("NeedDaemonReload") == Some(true),
         pulled_in: list(&["Requires", "Wants", "BindsTo"]),
+        required: list(&["Requires", "Requisite", "BindsTo"]),
         parts: list(&["ConsistsOf", "BoundBy"]),
         triggered_by: list(&["TriggeredBy"]),
         triggers: list(&["Triggers"]),

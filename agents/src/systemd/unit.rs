@@ -41,6 +41,8 @@ pub(super) struct Unit {
     pub(super) needs_reload: bool,
     /// The units that start with it: `Requires=`, `Wants=` and `BindsTo=`.
     pub(super) pulled_in: Vec<String>,
+    /// The units without which it does not start: `Requires=`, `Requisite=` and `BindsTo=`.
+    pub(super) required: Vec<String>,
     /// The units that stop with it, because they are `PartOf=` it or `BindsTo=` it.
     pub(super) parts: Vec<String>,
     /// The sockets, timers and path units that can start it.
@@ -136,17 +138,19 @@ impl Unit {
             (_, "deactivating") => (
                 OcfCode::ErrGeneric,
                 format!(
-                    "unit has ended with the result '{}': {}",
+                    "unit has ended with the result '{}'{}: {}",
                     self.result,
+                    self.killing(),
                     self.summary()
                 ),
             ),
             ("not-found" | "bad-setting" | "error", _) => {
                 (OcfCode::ErrInstalled, format!("unit is {load}"))
             }
-            (_, "inactive" | "failed" | "maintenance") => {
-                (OcfCode::NotRunning, format!("unit is {active}"))
-            }
+            (_, "inactive" | "failed" | "maintenance") => (
+                OcfCode::NotRunning,
+                format!("unit is {active}{}", self.killing()),
+            ),
             _ => (
                 OcfCode::ErrGeneric,
                 format!("systemd reports an unknown state: {}", self.summary()),
@@ -163,7 +167,8 @@ impl Unit {
         }
         (self.is_down() || self.is("deactivating")).then(|| {
             format!(
-                "the unit ended as soon as it was started: {}",
+                "the unit ended as soon as it was started{}: {}",
+                self.killing(),
                 self.summary()
             )
         })
@@ -176,8 +181,42 @@ impl Unit {
             "dependency" => format!("{failed}, because a unit that it needs has failed"),
             "invalid" => format!("{failed}, because the unit is not active"),
             "failed" if matches!(&*self.result, "" | "success") => failed,
-            "failed" => format!("{failed} with the result '{}'", self.result),
+            "failed" => format!(
+                "{failed} with the result '{}'{}",
+                self.result,
+                self.killing()
+            ),
             _ => format!("{failed} with the result '{result}'"),
+        }
+    }
+
+    /// Returns the end of a sentence that says what has killed its server. It is empty if nothing has.
+    pub(super) fn killing(&self) -> String {
+        match (&*self.result, self.exit_status.filter(|it| *it > 0)) {
+            ("oom-kill", _) => ", because the kernel has killed it for lack of memory".to_owned(),
+            ("signal" | "core-dump" | "watchdog", Some(number)) => {
+                format!(
+                    ", because {} has killed its server",
+                    crate::programs::signal_name(number)
+                )
+            }
+            _ => String::new(),
+        }
+    }
+
+    /// Says why a start of this unit cannot have succeeded just now, if that is so.
+    pub(super) fn defect(&self) -> Option<String> {
+        match &*self.load_state {
+            "loaded" if self.is("failed") => Some(format!(
+                "has failed with the result '{}'{}",
+                self.result,
+                self.killing()
+            )),
+            "loaded" if self.name.ends_with(".device") && self.is("inactive") => {
+                Some("has not appeared".to_owned())
+            }
+            "loaded" | "" => None,
+            state => Some(format!("is {state}")),
         }
     }
 
@@ -221,6 +260,18 @@ mod tests {
         assert_eq!(code("loaded", "deactivating", &[]), OcfCode::ErrGeneric);
         assert_eq!(code("not-found", "inactive", &[]), OcfCode::ErrInstalled);
         assert_eq!(code("", "nonsense", &[]), OcfCode::ErrGeneric);
+    }
+
+    #[test]
+    fn a_failure_names_the_signal() {
+        let unit = Unit {
+            active_state: "failed".to_owned(),
+            result: "core-dump".to_owned(),
+            exit_status: Some(11),
+            ..Unit::default()
+        };
+        let told = "unit is failed, because SIGSEGV has killed its server";
+        assert_eq!(unit.failure(&[]).unwrap().1, told);
     }
 
     #[test]
