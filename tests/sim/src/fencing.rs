@@ -246,7 +246,7 @@ impl World<'_> {
             return;
         }
         // A machine that is cut off may win the race while the faults last. Afterwards, who is to survive has been decided.
-        if self.healed && self.hosts[shot.by].lost.is_some() {
+        if self.healed && self.hosts[shot.by].lost.is_some() || self.defects.are_dead_for_good {
             return self.fence_failed(&shot, "the device cannot be reached".to_owned());
         }
         match self.universe.device {

@@ -38,6 +38,8 @@ pub(crate) struct Defects {
     pub(crate) repaired_ms: u64,
     /// Until when no device answers.
     dead_until_ms: u64,
+    /// No device answers, even after the repairs.
+    pub(crate) are_dead_for_good: bool,
     /// The machines that may write to the shared disk.
     pub(crate) keys: BTreeSet<usize>,
     /// The guests that have moved to a hypervisor which the status does not ask, each with its boot.
@@ -118,7 +120,11 @@ impl World<'_> {
     }
 
     pub(crate) fn are_devices_dead(&self) -> bool {
-        self.now < self.defects.dead_until_ms && !self.healed
+        self.now < self.defects.dead_until_ms && !self.healed || self.defects.are_dead_for_good
+    }
+
+    pub(crate) fn fail_devices_for_good(&mut self) {
+        self.defects.are_dead_for_good = true;
     }
 
     /// Returns how long a machine takes to boot, if that is minutes. The first boot is not waited for.

@@ -6,11 +6,13 @@
 mod advice;
 mod enumeration;
 mod likeness;
+mod losses;
 mod play;
 mod promises;
 mod steps;
 
 pub use enumeration::{Findings, Search, enumerate, sample};
+pub use losses::{Circumstance, Loss, lose_a_node};
 pub use steps::{Script, Size};
 
 use crate::{checkers::Violation, trace::Keep, world::Schedule};
