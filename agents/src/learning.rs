@@ -47,6 +47,8 @@ const RENAMED_WITHIN_MS: u64 = 3_000;
 const MOST_HELD: usize = 64;
 /// How many of the written files in one folder are kept.
 const MOST_IN_FOLDER: usize = 8;
+/// How many folders of packages are kept.
+const MOST_PACKAGED: usize = 100;
 /// How many entries of a folder are searched for the versions of a file.
 const MOST_ENTRIES: usize = 1_000;
 /// The types of the file systems that belong to one node. What is on any other is the same everywhere, or is no file.
@@ -61,6 +63,8 @@ struct Learned {
     opens_ms: u64,
     read: BTreeSet<String>,
     written: BTreeSet<String>,
+    /// The folders of packages from which it has read.
+    packaged: BTreeSet<String>,
     /// The names of the resource's control groups.
     groups: Vec<String>,
 }
@@ -342,6 +346,10 @@ impl Learned {
     }
 
     fn add_read(&mut self, file: Option<String>) {
+        if self.packaged.len() < MOST_PACKAGED {
+            let folder = file.as_deref().and_then(reads::packaged_folder);
+            self.packaged.extend(folder);
+        }
         let has_room = self.read.len() < reads::MOST_FILES;
         self.read
             .extend(file.filter(|it| has_room && reads::is_compared(it)));
@@ -377,6 +385,7 @@ impl Learned {
         for (start, files) in [
             (reads::ATTRIBUTE, &self.read),
             (reads::WRITTEN, &self.written),
+            (reads::PACKAGED, &self.packaged),
         ] {
             let value = (!files.is_empty()).then(|| reads::to_value(files));
             cluster.set_private(&format!("{PRIVATE}{start}{}", call.id), value.as_deref())?;

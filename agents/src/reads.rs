@@ -6,6 +6,8 @@ use std::{collections::BTreeSet, path::Path};
 pub const ATTRIBUTE: &str = "systole-reads-";
 /// The same for the files that it writes.
 pub const WRITTEN: &str = "systole-writes-";
+/// The same for the folders of packages from which it reads.
+pub const PACKAGED: &str = "systole-packaged-";
 /// The most files in one list.
 pub const MOST_FILES: usize = 300;
 
@@ -46,9 +48,7 @@ fn is_own(file: &str) -> bool {
         || any(PASSING_ENDINGS, |it| file.ends_with(it));
     let is_of_host = any(OF_HOST, |it| file.strip_prefix("/etc/") == Some(it))
         || any(GENERATED, |it| file.contains(it));
-    // Anybody who can name a file could otherwise write to an administrator's terminal.
-    let is_plain = path.is_absolute() && !file.contains(char::is_control);
-    is_plain && !is_foreign && !is_passing && !is_of_host
+    is_plain(file) && !is_foreign && !is_passing && !is_of_host
 }
 
 /// Returns whether a file that a server reads must be the same on its next node.
@@ -61,6 +61,22 @@ pub fn is_compared(file: &str) -> bool {
 #[must_use]
 pub fn is_state(file: &str) -> bool {
     is_own(file) && !any(STATE_OF_HOST, |it| file.starts_with(it))
+}
+
+/// Returns the folder of a package or a Python module that a file belongs to. Its files may differ between the nodes, but it must be there.
+pub(crate) fn packaged_folder(file: &str) -> Option<String> {
+    let folder = Path::new(file).parent()?;
+    let folder = match folder.ends_with("__pycache__") {
+        true => folder.parent()?,
+        false => Some(folder).filter(|it| it.starts_with("/usr") && !is_own(file))?,
+    };
+    folder.to_str().filter(|it| is_plain(it)).map(str::to_owned)
+}
+
+/// Anybody who can name a file could otherwise write to an administrator's terminal.
+#[must_use]
+pub fn is_plain(path: &str) -> bool {
+    path.starts_with('/') && !path.contains(char::is_control)
 }
 
 /// Returns the application's own folder around a file, or else the widest path below that folder which `is_free` accepts.

@@ -12,6 +12,7 @@ mod shell;
 pub(crate) mod silence;
 pub(crate) mod stall;
 mod stand_in;
+pub mod trial;
 mod tunnel;
 pub(crate) mod ways;
 pub(crate) mod worker;
@@ -90,6 +91,7 @@ pub(crate) fn run<D: Driver>(action: &str, call: &Call) -> Result<OcfCode, Failu
         folder::SERVE => resident::serve::<D>(call, monitor::<D>),
         folder::KEEP => resident::keep::<D>(call),
         folder::RELAY => relay::serve::<D>(call),
+        trial::ACTION => trial::run::<D>(call),
         comparison::COMPARE => comparison::compare::<D>(call),
         comparison::ANSWER => comparison::answer::<D>(call),
         _ => D::work(action, call).unwrap_or_else(|| {
@@ -116,6 +118,7 @@ fn monitor<D: Driver>(call: &Call) -> Result<OcfCode, Failure> {
         if !call.is_recurring() {
             // A clean-up ends with a probe.
             comparison::note_cleanup::<D>(call);
+            trial::forget::<D>(call);
         }
         let code = driver.monitor()?;
         match code {

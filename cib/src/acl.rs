@@ -114,6 +114,20 @@ pub fn is_known(document: &Element) -> bool {
     nodes.is_some_and(|nodes| nodes.children().next().is_some())
 }
 
+/// Returns the least that a user may do with any element of any document, past or future, under the present lists.
+pub fn everywhere(document: &Element, subject: &Subject<'_>) -> Access {
+    let mut kinds = permissions(document, subject)
+        .into_iter()
+        .map(|it| it.attr("kind"));
+    let at_root = Rights::new(document, document, subject).at(&[]);
+    let narrowed = kinds.try_fold(at_root, |least, kind| match kind {
+        Some("write") => Some(least),
+        Some("read") => Some(least.min(Access::Read)),
+        _ => None,
+    });
+    narrowed.unwrap_or(Access::Denied)
+}
+
 /// A user's rights for each element of a document.
 #[derive(Clone, Debug)]
 pub(crate) struct Rights {

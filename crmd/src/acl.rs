@@ -72,12 +72,38 @@ impl Bound {
             | Request::FenceHistory { .. }
             | Request::FencingPauses
             | Request::WaitIdle => Ok(()),
+            _ if is_question(request) => {
+                match acl::everywhere(document, &self.subject()).is_readable() {
+                    true => Ok(()),
+                    false => Err(format!(
+                        "user {} is subject to access control lists: only a user who may read everything may see this",
+                        self.0.name
+                    )),
+                }
+            }
+            // Such a user could also delete the history of a resource from the status section, or switch the lists off.
+            Request::Cleanup { .. }
+                if acl::everywhere(document, &self.subject()) == acl::Access::Write =>
+            {
+                Ok(())
+            }
             _ => Err(format!(
                 "user {} is subject to access control lists: only root and hacluster may do this while enable-acl is on",
                 self.0.name
             )),
         }
     }
+}
+
+/// Whether a request only asks for what may name any resource. Tools ask these along the way, so a refusal is not worth a line in the history.
+pub(crate) fn is_question(request: &Request) -> bool {
+    matches!(
+        request,
+        Request::History
+            | Request::PrivateAttributes
+            | Request::DampenedAttributes
+            | Request::LeftOff
+    )
 }
 
 /// Returns the document with a changed node attribute: whoever may write that change may set the attribute.
@@ -174,5 +200,31 @@ mod tests {
         }
         assert!(guest.check(&document, &attribute("a", "tuned")).is_ok());
         assert!(guest.check(&document, &Request::WaitIdle).is_ok());
+    }
+
+    #[test]
+    fn the_history_is_for_those_who_read_everything_and_a_clean_up_for_those_who_write_everything()
+    {
+        let rights = |kind: &str, further: &str| {
+            let permissions = format!(r#"kind="{kind}" xpath="/cib"/>{further}"#);
+            let document =
+                Element::parse(&DOCUMENT.replace(r#"kind="read" xpath="/cib"/>"#, &permissions))
+                    .unwrap();
+            let (name, groups) = ("guest".into(), Vec::new());
+            let cleanup = Request::Cleanup {
+                resource: None,
+                node: None,
+                failed_only: true,
+            };
+            let guest = Bound(User { name, groups });
+            [Request::History, cleanup].map(|it| guest.check(&document, &it).is_ok())
+        };
+        assert_eq!(rights("write", ""), [true, true]);
+        assert_eq!(rights("read", ""), [true, false]);
+        let further =
+            |kind| format!(r#"<acl_permission id="p" kind="{kind}" reference="deleted"/>"#);
+        assert_eq!(rights("write", &further("read")), [true, false]);
+        // The history may tell of a resource that no longer exists.
+        assert_eq!(rights("write", &further("deny")), [false, false]);
     }
 }

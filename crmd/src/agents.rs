@@ -375,10 +375,14 @@ fn hide_secrets(action: &Action, outcome: &mut Outcome) {
     }
 }
 
-/// The last lines of the error output of an agent that did not simply succeed.
+/// The last lines of the error output of an agent that did not simply succeed. Of one that did, only the line that tells of a restart.
 fn complaint(outcome: &Outcome) -> Vec<String> {
     if outcome.status == Status::Done && outcome.rc == OcfCode::Success.number() {
-        return Vec::new();
+        let restart = outcome
+            .stderr
+            .lines()
+            .find(|it| it.starts_with(ocf_runner::RESTARTED));
+        return Vec::from_iter(restart.map(str::to_owned));
     }
     let said: Vec<&str> = outcome.stderr.lines().filter(|l| !l.is_empty()).collect();
     let last = said.iter().skip(said.len().saturating_sub(COMPLAINT_LINES));

@@ -37,7 +37,7 @@ use crate::{
     state_machine::Raft,
     state_machine::StateMachine,
     storage_watch,
-    tasks::{TaskDispatcher, TaskRunner},
+    tasks::{self, TaskDispatcher, TaskRunner},
     voter_changes::VoterChanges,
     watchdog::{Watchdog, resets_within_ms},
     wire::Wire,
@@ -646,7 +646,14 @@ impl Start<'_> {
             )
         };
         let peers = listen(config.ports.crmd, Callers::Members)?;
-        let tasks = TaskRunner::new(&self.runner());
+        let (mut tasks, mut servers) = (TaskRunner::new(&self.runner()), Vec::new());
+        // Simulated agents have no machine that could be tried.
+        if self.machine.agents.is_none() {
+            let trying;
+            (tasks, trying) =
+                tasks::keep_trying(config.node.name.as_str().into(), tasks, client.clone());
+            servers.push(trying);
+        }
         let peer_routes = peer_server::routes(
             crate::peer_host::Host {
                 hello: self.hello.clone(),
@@ -685,7 +692,7 @@ impl Start<'_> {
         });
         let tool_routes = local_server::routes(client.clone()).add_service(dispatcher);
         let worker_lock = config.paths.lock_file(cib::marks::ROLLING);
-        Ok(vec![
+        servers.extend([
             process::spawn(tasks.keep_worker(worker_lock, client.clone())),
             process::spawn(vouching::follow(
                 config.node.name.clone(),
@@ -713,7 +720,8 @@ impl Start<'_> {
                 tool_routes,
                 self.events.clone(),
             )),
-        ])
+        ]);
+        Ok(servers)
     }
 
     /// Returns the way to this node's fencing daemon.

@@ -164,6 +164,7 @@ impl Client {
         if let Some(own) = origin_of(&mut request) {
             own.clone_from(&origin);
         }
+        let is_question = acl::is_question(&request);
         let allowed = match request {
             CoreRequest::Cib(change) => Ok(CoreRequest::CibFor(change, user)),
             // Whoever may fence may drill, and a drill tells the history of itself.
@@ -182,7 +183,9 @@ impl Client {
                 None => Ok(other),
             },
         };
-        let allowed = allowed.inspect_err(|text| self.audit_trail.refused(&origin, text.clone()));
+        if let (Err(text), false) = (&allowed, is_question) {
+            self.audit_trail.refused(&origin, text.clone());
+        }
         Ok((allowed.map_err(Status::permission_denied)?, origin))
     }
 
@@ -251,7 +254,10 @@ fn origin_of(request: &mut CoreRequest) -> Option<&mut String> {
 /// word, so it is kept to one word.
 pub(crate) fn signed(origin: &str, user: &str) -> String {
     let tool = origin.strip_prefix(&format!("{user}/")).unwrap_or(origin);
-    format!("{user}/{}", transport::log::one_word(tool))
+    match tool {
+        protocol::request::RESTARTING => format!("{user}/{tool}"),
+        _ => format!("{user}/{}", transport::log::one_word(tool)),
+    }
 }
 
 /// Returns a request, and who the caller says has made it.
@@ -440,5 +446,7 @@ mod tests {
         assert_eq!(signed("eve/cibadmin", "eve"), "eve/cibadmin");
         assert_eq!(signed("root/cibadmin", "eve"), "eve/root/cibadmin");
         assert_eq!(signed("eve/x\nroot/y", "eve"), "eve/x?root/y");
+        let restart = "eve/crm_resource --restart";
+        assert_eq!(signed(restart, "eve"), restart);
     }
 }

@@ -5,8 +5,10 @@
 
 mod policy;
 mod runner;
+mod trials;
 
 pub(crate) use runner::TaskRunner;
+pub(crate) use trials::keep_trying;
 
 use crate::{
     acl::{self, Bound},

@@ -25,7 +25,7 @@ pub use codes::{OcfCode, effective_code};
 pub use environment::keep_files_private;
 pub use locate::{Agent, LocateError};
 pub use pid_file::PidFile;
-pub use programs::{DRBD_DEVICES, KnownProgram, Server, UNSAFE_SETTINGS};
+pub use programs::{DRBD_DEVICES, KnownProgram, OBSTACLES, RESTARTED, Server, UNSAFE_SETTINGS};
 pub use runner::{Config, MetadataError, Runner};
 pub use shipped::{SHIPPED, STAND_INS};
 pub use systemd::hang_marker_path;

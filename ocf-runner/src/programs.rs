@@ -55,6 +55,13 @@ pub const DRBD_DEVICES: &str = "/dev/drbd";
 /// The private node attribute in which a node lists the unsafe settings of such servers.
 pub const UNSAFE_SETTINGS: &str = "systole-unsafe-settings";
 
+/// How the line of an agent's error output begins that says that a reload has restarted its server. The number of milliseconds follows for
+/// which the server was away, until the end of the action.
+pub const RESTARTED: &str = "systole-restarted-within-ms:";
+
+/// The private node attribute with what the last trial has found that the node lacks for its next role.
+pub const OBSTACLES: &str = "systole-obstacles";
+
 /// Each row has names of agents, units or processes, separated by spaces, and the facts about them. If a name is in several rows, the facts
 /// of all those rows apply. A final `*` stands for any ending.
 #[rustfmt::skip]

@@ -20,6 +20,7 @@ use super::{
     state::{Run, State},
     tables, transfer,
 };
+use crate::replicated::trial::{Attempt, Refusal};
 use crate::{
     call::{self, Call, Failure},
     cluster::Cluster,
@@ -141,6 +142,11 @@ impl Driver for Instance {
         let peer = self.peer_by("", direct, way.clone());
         peer.ask(SECOND_CHANCE, |_| true)?;
         Ok(())
+    }
+
+    fn login_trial(&mut self, direct: &Way, way: &Way) -> Option<Attempt<Refusal>> {
+        let peer = self.peer_by("", direct, way.clone());
+        Some(Box::new(move || peer.try_login()))
     }
 
     fn validate(call: &Call) -> Result<(), Failure> {

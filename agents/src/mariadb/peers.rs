@@ -10,6 +10,7 @@ use super::{
 use crate::programs::{MOMENT, Mishap};
 use crate::replicated::{
     Shell as _,
+    trial::Refusal,
     ways::{self, Way},
 };
 use replication::{Nodes, Position as _, Record, wait_any::Survey};
@@ -18,6 +19,11 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
+
+/// The number of the error with which a server refuses an account or its password.
+const ACCESS_DENIED: u16 = 1045;
+/// How long a login may take while nothing waits for it.
+const TRIAL: Duration = Duration::from_secs(5);
 
 /// The server on another node.
 #[derive(Clone, Debug)]
@@ -70,6 +76,13 @@ impl Peer {
             }
         }
         Err(telling)
+    }
+
+    pub(super) fn try_login(&self) -> Result<(), Refusal> {
+        self.connect(TRIAL).map(drop).map_err(|error| Refusal {
+            is_of_password: error.code == Some(ACCESS_DENIED),
+            text: error.into(),
+        })
     }
 
     /// Whether a replica with this source takes the present way to the server.

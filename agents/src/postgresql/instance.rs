@@ -23,6 +23,7 @@ use super::{
     settings::{self, Settings},
     state::{Locked, Phase, State, now_ms},
 };
+use crate::replicated::trial::{Attempt, Refusal};
 use crate::{
     call::{self, Call, Failure},
     cluster::Cluster,
@@ -154,6 +155,16 @@ impl Driver for Instance {
 
     fn log_in(&mut self, direct: &Way, way: &Way) -> Result<(), String> {
         self.try_logins(direct, way)
+    }
+
+    fn login_trial(&mut self, direct: &Way, way: &Way) -> Option<Attempt<Refusal>> {
+        let (server, direct, way) = (self.server.clone(), direct.clone(), way.clone());
+        Some(Box::new(move || server.log_in_as_standby(&direct, &way)))
+    }
+
+    fn configuration_trial(&mut self) -> Option<Attempt<String>> {
+        let server = self.server.clone();
+        Some(Box::new(move || server.check_configuration()))
     }
 
     fn validate(call: &Call) -> Result<(), Failure> {

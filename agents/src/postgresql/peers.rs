@@ -12,6 +12,7 @@ use crate::{
     programs::in_seconds,
     replicated::{
         Shell as _,
+        trial::Refusal,
         ways::{Endpoint, Way},
     },
 };
@@ -69,6 +70,16 @@ impl Server {
         answer
             .map(drop)
             .map_err(|it| String::from(it).replace("psql: error: ", ""))
+    }
+
+    /// Logs in to another node's server exactly as a standby does.
+    pub(super) fn log_in_as_standby(mut self, direct: &Way, way: &Way) -> Result<(), Refusal> {
+        self.look_up_password(behind_tunnel(direct, way));
+        let connection = format!("{} {AS_STANDBY}", self.connection_to(direct, way));
+        self.try_login(&connection).map_err(|text| Refusal {
+            is_of_password: text.contains("authentication failed"),
+            text,
+        })
     }
 
     /// Tries the direct way without a password, which the server could ask for in clear text.

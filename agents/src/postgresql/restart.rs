@@ -34,6 +34,13 @@ impl Instance {
         let _ = self
             .server
             .sql(&["checkpoint"], self.call.after_percent(40));
+        let began = Instant::now();
+        let restarted = self.restart();
+        eprintln!("{}{}", ocf_runner::RESTARTED, began.elapsed().as_millis());
+        restarted
+    }
+
+    fn restart(&mut self) -> Result<(), String> {
         let is_primary = self.is_primary();
         self.server.stop(self.call.after_percent(70))?;
         if !is_primary {

@@ -406,6 +406,15 @@ impl Server {
         Some(value.ok()?.trim().to_owned())
     }
 
+    /// Fails if the server would refuse its configuration files at its next start.
+    pub(super) fn check_configuration(&self) -> Result<(), String> {
+        let mut postgres = self.postgres(&["-C", "port", "--log_line_prefix="].map(str::to_owned));
+        match self.settings.owner.output(&mut postgres, in_seconds(10)) {
+            Err(Mishap::Failed(text)) => Err(super::rules::overrides::mistakes(&text)),
+            _ => Ok(()),
+        }
+    }
+
     fn postgres(&self, options: &[String]) -> Command {
         let Settings { data, config, .. } = &self.settings;
         let mut postgres = self.command("postgres");

@@ -436,12 +436,16 @@ impl Instance {
         };
         let lag = look.facts.as_ref().ok().and_then(|facts| facts.lag_bytes());
         let told = primary.hints.lags.get(&me).copied();
-        let report = match self.stopped_replay(look)? {
+        let mut report = match self.stopped_replay(look)? {
             Some(report) => report,
             None => self
                 .starving(primary, look, told > lag)?
                 .unwrap_or(Report::of(state)),
         };
+        if look.facts.as_ref().is_ok_and(|facts| facts.is_read_only) {
+            let advice = advice::read_only_standby(&self.cluster()?.service(), &me);
+            report.problem.get_or_insert(advice);
+        }
         Ok(report.with_lag(lag.max(told).unwrap_or(0)))
     }
 

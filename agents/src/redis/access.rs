@@ -8,7 +8,10 @@ use super::{
     instance::Instance,
     settings::Settings,
 };
-use crate::programs::in_seconds;
+use crate::{
+    programs::in_seconds,
+    replicated::trial::{Attempt, Refusal},
+};
 use protocol::copies::Advice;
 use replication::Record;
 
@@ -56,6 +59,26 @@ impl Instance {
     pub(super) fn look_at_access(&mut self, is_linked: bool) {
         self.state.is_open = is_open(&self.client).or(self.state.is_open);
         self.state.refuses_replicas = is_linked && refuses_replicas(&self.client, &self.settings);
+    }
+
+    /// Prepares the login of a replica at another copy's server. The agent's client does not speak TLS.
+    pub(super) fn replication_login_at(&self, way: (String, u16)) -> Option<Attempt<Refusal>> {
+        if self.settings.directives.value("tls-replication") == Some("yes") {
+            return None;
+        }
+        let (local, settings) = (self.client.clone(), self.settings.clone());
+        Some(Box::new(move || {
+            let login = replication_login(&local, &settings).unwrap_or_default();
+            match local.at(way).only_as(login).info(in_seconds(5)) {
+                // A replica's user needs no right to this command.
+                Err(Trouble::Refused(text)) if text.contains("NOPERM") => Ok(()),
+                // Redis locks no account, so a refused password may be sent again.
+                answer => answer.map(drop).map_err(|trouble| Refusal {
+                    text: trouble.into(),
+                    is_of_password: false,
+                }),
+            }
+        }))
     }
 
     /// Gives an open server the password of the last primary before it takes that one's place. A server that has no password for

@@ -19,6 +19,7 @@ use super::{
     state::State,
     ways::Way,
 };
+use crate::replicated::trial::{Attempt, Refusal};
 use crate::{
     call::{self, Call, Failure},
     cluster::Cluster,
@@ -100,6 +101,14 @@ impl Driver for Instance {
 
     fn direct_way(&mut self, node: &str) -> Option<replicated::ways::Way> {
         self.hosts_of(node)
+    }
+
+    fn login_trial(
+        &mut self,
+        _: &replicated::ways::Way,
+        way: &replicated::ways::Way,
+    ) -> Option<Attempt<Refusal>> {
+        self.replication_login_at((way.hosts.first()?.clone(), way.port))
     }
 
     fn validate(call: &Call) -> Result<(), Failure> {

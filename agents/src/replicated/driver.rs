@@ -4,6 +4,7 @@ use super::{
     RECORD,
     comparison::Content,
     relay::Duty,
+    trial::{Attempt, Refusal},
     ways::{Endpoint, Way},
 };
 use crate::{
@@ -58,6 +59,14 @@ pub(crate) trait Driver: Sized + 'static {
     /// Logs in to the server of another node as a replica would. The shell tries this by both ways, so it must send no readable secret.
     fn log_in(&mut self, _direct: &Way, _way: &Way) -> Result<(), String> {
         Ok(())
+    }
+
+    /// Prepares the login with which this copy would follow another. Returns `None` if the agent cannot make that login itself.
+    fn login_trial(&mut self, direct: &Way, way: &Way) -> Option<Attempt<Refusal>>;
+
+    /// Prepares a test of the server's configuration files, if the server has one that is harmless while it runs.
+    fn configuration_trial(&mut self) -> Option<Attempt<String>> {
+        None
     }
 
     fn validate(call: &Call) -> Result<(), Failure>;

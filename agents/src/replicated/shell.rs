@@ -106,11 +106,21 @@ pub(crate) trait Shell: Driver {
         let me = cluster.me.clone();
         let is_barred = cluster.is_remote(&me) && report.state != State::Primary;
         let score = if is_barred { Score::Never } else { score };
+        let was_copying = cluster
+            .reports()
+            .get(&me)
+            .is_some_and(|it| it.state == State::Copying);
+        let is_new_copy = report.state == State::Copying && !was_copying;
         report.note = note(cluster, remarks);
         report.for_agents = serde_json::to_value(hints).unwrap_or_default();
         cluster.set_score(&me, Some(&score.to_string()))?;
         cluster.set(&attribute, readable)?;
-        cluster.report(Some(&report))
+        cluster.report(Some(&report))?;
+        if is_new_copy {
+            let what = format!("a new copy of the data of {} for {me}", cluster.service());
+            super::log(cluster.tell_history(&what));
+        }
+        Ok(())
     }
 
     /// Reports a server that the agent cannot work with, and that may serve its clients well. A primary keeps its role, but no replica

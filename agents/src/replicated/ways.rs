@@ -85,7 +85,14 @@ pub(crate) fn to<D: Driver>(driver: &mut D, node: &str, direct: &Way) -> Way {
     to_port(driver, node, direct, direct.port)
 }
 
-/// The same for one of that node's [other ports](Endpoint::other_ports).
+/// The same, unless the tunnel to that node would have to be tried first.
+pub(super) fn if_chosen<D: Driver>(driver: &mut D, node: &str, direct: &Way) -> Option<Way> {
+    let is_chosen = proof(driver.call(), node).is_none_or(|it| it.exists())
+        || Trials::read::<D>(driver.call()).by_node.contains_key(node);
+    is_chosen.then(|| to(driver, node, direct))
+}
+
+/// The same as [`to`] for one of that node's [other ports](Endpoint::other_ports).
 pub(crate) fn to_port<D: Driver>(driver: &mut D, node: &str, direct: &Way, port: u16) -> Way {
     match through_tunnel(driver, node, direct, Destination::Port(port)) {
         Some(entrance) => Way::from(entrance),

@@ -114,6 +114,9 @@ impl Outcomes {
         let is_absent = begun.name == "probe" && outcome.status == ExecStatus::NotInstalled;
         let failed = !is_absent && !rc.is_some_and(|rc| begun.succeeds_with(rc));
         let role = begun.role_after(rc, failed, before.role);
+        let mut restarts = begun.output.iter().filter(|_| !failed);
+        let away_ms =
+            restarts.find_map(|it| it.strip_prefix(ocf_runner::RESTARTED)?.parse::<i64>().ok());
         let failure = failed.then(|| Failure {
             rc,
             reason: shortened(&outcome.reason),
@@ -142,6 +145,10 @@ impl Outcomes {
             operation.last_good_ms = operation
                 .last_good_ms
                 .or(inherited_ms.filter(|_| has_ended));
+        }
+        if let Some(away_ms) = away_ms.filter(|_| operation.name.starts_with("reload")) {
+            operation.name = Operation::RESTART.to_owned();
+            operation.last_good_ms = Some(now_ms - away_ms.clamp(0, operation.took_ms));
         }
         self.learn(&operation, now_ms, before);
         is_news.then_some(operation)

@@ -16,7 +16,7 @@ const COMMAND_CHARACTERS: usize = 160;
 /// The reason why not.
 pub(super) fn check(kind: &Kind, user: &Subject<'_>, document: &Element) -> Result<(), String> {
     let rule = match kind {
-        Kind::Inventory(_) if !sees_resources(user, document) => {
+        Kind::Inventory(_) | Kind::Trial(_) if !sees_resources(user, document) => {
             "only those who may read all resources may check the nodes"
         }
         // The agents of new resources are run as root, with the caller's parameters.
@@ -28,7 +28,7 @@ pub(super) fn check(kind: &Kind, user: &Subject<'_>, document: &Element) -> Resu
         Kind::Directories(_) if !adds_resources(user, document) => {
             "only those who may add resources may try new ones on the nodes"
         }
-        Kind::Inventory(_) | Kind::Directories(_) => return Ok(()),
+        Kind::Inventory(_) | Kind::Directories(_) | Kind::Trial(_) => return Ok(()),
         Kind::Files(_) => {
             "only root and hacluster may read or change copied files while enable-acl is on"
         }
@@ -46,7 +46,7 @@ pub(super) fn check(kind: &Kind, user: &Subject<'_>, document: &Element) -> Resu
 pub(super) fn history(kind: &Kind, nodes: &BTreeSet<String>) -> Vec<String> {
     let nodes = Vec::from_iter(nodes.iter().map(String::as_str)).join(", ");
     match kind {
-        Kind::Inventory(_) | Kind::Directories(_) | Kind::Ready(_) => Vec::new(),
+        Kind::Inventory(_) | Kind::Directories(_) | Kind::Ready(_) | Kind::Trial(_) => Vec::new(),
         // The node that stores a new version writes that into the history itself.
         Kind::Files(_) => Vec::new(),
         Kind::Begin(order) => with_command(format!("rolling maintenance of {nodes}"), order),

@@ -1,10 +1,11 @@
 //! Performs tasks on this node, each in a process of this executable: the work may be slow, and may outlast the daemon.
 
+use super::trials::Requests;
 use crate::{calls::ending, events::Snapshot, local_server::Client};
 use cib::marks::ROLLING;
 use process::{End, Program};
 use prost::Message as _;
-use proto::tasks::{Outcome, Task, outcome, task::Kind};
+use proto::tasks::{Nothing, Outcome, Task, outcome, task::Kind};
 use std::{path::PathBuf, sync::Arc, time::Duration};
 use tokio::{
     sync::Semaphore,
@@ -31,6 +32,8 @@ pub(crate) struct TaskRunner {
     /// `systole node`, with its environment.
     program: Program,
     inventories: Arc<Semaphore>,
+    /// Without it, this node makes no trials.
+    trials: Option<Requests>,
 }
 
 impl TaskRunner {
@@ -45,7 +48,13 @@ impl TaskRunner {
         Self {
             program: variables.fold(program, |program, (name, value)| program.env(name, value)),
             inventories: Arc::new(Semaphore::new(INVENTORIES)),
+            trials: None,
         }
+    }
+
+    pub(super) fn with_trials(self, requests: Requests) -> Self {
+        let trials = Some(requests);
+        Self { trials, ..self }
     }
 
     /// Performs a task that has been authorised.
@@ -53,6 +62,12 @@ impl TaskRunner {
         let turn = match &task.kind {
             None => return Err(Status::unimplemented("this version does not know the task")),
             Some(Kind::Inventory(_)) => self.inventories.clone().acquire_owned().await.ok(),
+            Some(Kind::Trial(_)) => {
+                let trials = self.trials.as_ref();
+                let trials =
+                    trials.ok_or_else(|| Status::unimplemented("this node makes no trials"))?;
+                return trials.next().await.map(outcome_of).ok_or_else(ending);
+            }
             Some(_) => None,
         };
         let program = self.program.clone().arg("task").stdin(task.encode_to_vec());
@@ -61,9 +76,14 @@ impl TaskRunner {
             let _turn = turn;
             output_of(program.deadline(LIMIT).capture_bytes(ANSWER_BYTES)).await
         });
-        let output = running.await.map_err(|_| ending())?;
-        let kind = output.map_or_else(outcome::Kind::Failed, outcome::Kind::Done);
-        Ok(Outcome { kind: Some(kind) })
+        running.await.map(outcome_of).map_err(|_| ending())
+    }
+
+    pub(super) async fn try_now(&self) -> Result<String, String> {
+        let kind = Some(Kind::Trial(Nothing {}));
+        let program = self.program.clone().arg("task");
+        let program = program.stdin(Task { kind }.encode_to_vec());
+        output_of(program.deadline(LIMIT).capture_bytes(ANSWER_BYTES)).await
     }
 
     /// Runs `systole node WORDS…` for the daemon itself, and returns its output.
@@ -97,6 +117,11 @@ impl TaskRunner {
             sleep(WORKER_CHECK).await;
         }
     }
+}
+
+fn outcome_of(output: Result<String, String>) -> Outcome {
+    let kind = output.map_or_else(outcome::Kind::Failed, outcome::Kind::Done);
+    Outcome { kind: Some(kind) }
 }
 
 fn has_plan(snapshot: &Snapshot) -> bool {

@@ -161,6 +161,17 @@ pub fn in_control_group(group: &str) -> Vec<i32> {
         .map_or_else(Vec::new, |folder| members_below(&folder))
 }
 
+/// Returns the names of the groups directly below a control group.
+#[must_use]
+pub fn groups_below(group: &str) -> Vec<String> {
+    let folders = CONTROL_GROUP_ROOTS.map(|root| fs::read_dir(format!("{root}{group}")));
+    let entries = folders.into_iter().flatten().flatten().flatten();
+    let groups = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
+    groups
+        .filter_map(|it| it.file_name().into_string().ok())
+        .collect()
+}
+
 fn members_below(folder: &Path) -> Vec<i32> {
     let own = fs::read_to_string(folder.join("cgroup.procs")).unwrap_or_default();
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();

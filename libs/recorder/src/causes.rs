@@ -288,6 +288,13 @@ fn rank(what: &What) -> Option<u8> {
     match what {
         What::Lost { .. } | What::Missing { .. } | What::Fenced(_) => Some(0),
         What::Operation(operation) if operation.has_failed() => Some(1),
+        // An agent only tells what has happened.
+        What::Request(record)
+            if record.kind == RecordKind::Done
+                && record.origin.contains(protocol::record::FOR_AGENT) =>
+        {
+            None
+        }
         What::Request(record) if record.kind != RecordKind::Refused => Some(2),
         What::Resumed { .. } | What::Quorum { .. } | What::Back { .. } => Some(3),
         What::Joined { .. } => Some(4),

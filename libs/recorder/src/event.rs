@@ -243,6 +243,9 @@ pub struct Operation {
 }
 
 impl Operation {
+    /// The name of a reload in which the agent has restarted its server. The server was away from `last_good_ms` on.
+    pub const RESTART: &str = "restart";
+
     /// Whether it failed. A resource that only calls itself degraded is still in service.
     #[must_use]
     pub fn has_failed(&self) -> bool {

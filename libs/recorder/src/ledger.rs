@@ -266,6 +266,10 @@ impl<'e> Books<'e> {
             end.earliest_ms = end.earliest_ms.min(doubt.end.earliest_ms);
             end.cause = doubt.end.cause;
         }
+        if operation.name == Operation::RESTART {
+            end.latest_ms = end.earliest_ms;
+            self.set_role((node, resource), None, end, (event.at_ms, at));
+        }
         self.set_role((node, resource), operation.role, end, (event.at_ms, at));
     }
 

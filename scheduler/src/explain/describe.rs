@@ -390,9 +390,16 @@ fn discovery(c: &Cluster, rsc: RscIx) -> Reason {
     Reason::new(Why::Discovery, text)
 }
 
-/// Describes where a resource will be, as part of a sentence.
-fn whereabouts(c: &Cluster, rsc: RscIx) -> String {
-    let mut nodes: Vec<String> = decided(c, rsc).into_iter().map(|p| p.node).collect();
+/// Describes where a resource will be, or where it will be promoted, as part of a sentence.
+fn whereabouts(c: &Cluster, rsc: RscIx, role: model::Role) -> String {
+    let mut places = decided(c, rsc);
+    if role == model::Role::Promoted && !places.is_empty() {
+        places.retain(|place| place.role == super::Role::Promoted);
+        if places.is_empty() {
+            return "which will not be promoted".to_owned();
+        }
+    }
+    let mut nodes: Vec<String> = places.into_iter().map(|p| p.node).collect();
     nodes.dedup();
     match nodes.as_slice() {
         [] => "which will not run".to_owned(),
@@ -412,7 +419,7 @@ fn plain(c: &Cluster, rsc: RscIx) -> String {
 fn with(c: &Cluster, rsc: RscIx, ix: usize) -> Reason {
     let col = &c.colocations[ix];
     let primary = plain(c, col.primary);
-    let place = whereabouts(c, col.primary);
+    let place = whereabouts(c, col.primary, col.primary_role);
     if col.id.starts_with('#') {
         let text = format!("it is in a group with {primary}, {place}");
         return Reason::new(Why::Group, text).about(primary);

@@ -1,15 +1,15 @@
 //! `systole availability`: how much of the time each resource was in service, and what cost most.
 
+mod drills;
+mod interruptions;
+
 use crate::table::aligned;
 use clap::Parser;
 use client::{CommonArguments, Failure, Tool, exit, output::Output, source::Source};
-use dashboard::model::{Availability, Cost, Drill, Outage, Service, span};
+use dashboard::model::{Availability, Outage, Service, span};
 use diagnosis::{
     checks,
-    drill::{
-        record,
-        report::{Report, Run},
-    },
+    drill::record,
     history::{self, Story},
     view::plural,
 };
@@ -21,11 +21,10 @@ use recorder::{
 };
 use scheduler::view::{Kind, ResourceIndex, View};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     ffi::OsString,
-    fs,
     ops::{Range, RangeInclusive},
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::ExitCode,
 };
 
@@ -138,12 +137,13 @@ impl Arguments {
             .services(at)
         };
         let services: Vec<Service> = tops.iter().copied().flat_map(rows).collect();
+        let interruptions = interruptions::of(&services, &period);
         let mut report = Availability {
             cluster: config.cluster.name,
             from: in_seconds(period.start),
             to: in_seconds(period.end),
             gaps: story.gaps(period.start),
-            costs: costs(&services),
+            costs: interruptions::costs(&interruptions),
             drills: Vec::new(),
             services,
         };
@@ -160,16 +160,20 @@ impl Arguments {
         unchecked.retain(|name| report.services.iter().any(|service| service.id == *name));
         report.gaps.extend(checks::caveat(&unchecked));
         for file in &self.drill {
-            report.drills.push(
-                drill(file, &report.services).map_err(|text| Failure::new(exit::DATA, text))?,
-            );
+            let drill = drills::of_file(file, &interruptions);
+            report
+                .drills
+                .push(drill.map_err(|text| Failure::new(exit::DATA, text))?);
         }
-        for file in kept_drills(&config.paths.drills_dir()) {
-            match drill(&file, &report.services) {
+        for file in drills::kept(&config.paths.drills_dir()) {
+            match drills::of_file(&file, &interruptions) {
                 Ok(drill) => report.drills.push(drill),
                 Err(text) => report.gaps.push(text),
             }
         }
+        report
+            .drills
+            .extend(drills::of_history(&story, &period, &interruptions));
         Ok(report)
     }
 
@@ -363,77 +367,6 @@ fn name(reason: Reason) -> &'static str {
     }
 }
 
-/// The outages as users see them: those of a group, not of each member.
-fn seen(services: &[Service]) -> impl Iterator<Item = &Outage> {
-    let has_promoted_row =
-        |s: &Service| !s.is_promoted && services.iter().any(|o| o.is_promoted && o.id == s.id);
-    let whole = services
-        .iter()
-        .filter(move |s| !s.is_member && !has_promoted_row(s));
-    whole.flat_map(|service| &service.outages)
-}
-
-fn costs(services: &[Service]) -> Vec<Cost> {
-    let mut sums: BTreeMap<&str, (usize, i64)> = BTreeMap::new();
-    for outage in seen(services) {
-        let sum = sums.entry(&outage.reason).or_default();
-        *sum = (sum.0 + 1, sum.1 + outage.at_most_ms);
-    }
-    let costs = sums.into_iter().map(|(reason, (outages, down_ms))| Cost {
-        reason: reason.to_owned(),
-        outages,
-        down_ms,
-    });
-    let mut costs: Vec<Cost> = costs.collect();
-    costs.sort_by_key(|cost| std::cmp::Reverse(cost.down_ms));
-    costs
-}
-
-fn kept_drills(directory: &Path) -> Vec<PathBuf> {
-    let files = fs::read_dir(directory)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| entry.path());
-    let mut files: Vec<PathBuf> = files
-        .filter(|file| file.extension().is_some_and(|e| e == "json"))
-        .collect();
-    files.sort();
-    files
-}
-
-fn drill(file: &Path, services: &[Service]) -> Result<Drill, String> {
-    let text = cib::store::read_text(file)
-        .map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-    let report = serde_json::from_str::<Report>(&text);
-    let report = report.map_err(|error| {
-        format!(
-            "{} is not a report of systole drill --json: {error}",
-            file.display()
-        )
-    })?;
-    let reason = match report.drill.as_str() {
-        "planned-move" | "move" | "standby" => Some(Reason::Change),
-        "resource-crash" | "fail" => Some(Reason::Failure),
-        "full-restart" => Some(Reason::Shutdown),
-        "link-loss" | "cut-link" | "disk-full" | "daemon-crash" => None,
-        _ => Some(Reason::LostNode),
-    };
-    let real = seen(services).filter(|outage| reason.map(name) == Some(&outage.reason));
-    Ok(Drill {
-        file: file
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned(),
-        name: report.drill,
-        fault: report.label,
-        ok: report.ok,
-        runs_ms: report.runs.iter().map(Run::longest_outage_ms).collect(),
-        real_ms: real.map(|outage| outage.at_most_ms).collect(),
-    })
-}
-
 fn lines(report: &Availability, every_outage: bool) -> Vec<String> {
     let mut lines = vec![format!("From {} to {}\n", report.from, report.to)];
     lines.extend(table(&report.services));
@@ -475,12 +408,10 @@ fn lines(report: &Availability, every_outage: bool) -> Vec<String> {
     }
     if !report.drills.is_empty() {
         lines.push("\nWhat drills promised:".to_owned());
-        lines.extend(
-            report
-                .drills
-                .iter()
-                .map(|drill| format!("  {}: {}", drill.name, drill.verdict())),
-        );
+        for drill in &report.drills {
+            lines.push(format!("  {}: {}", drill.name, drill.verdict()));
+            lines.extend(drill.failures.iter().map(|it| format!("    FAILED {it}")));
+        }
     }
     lines.push("\nAn outage counts from the last good sign until the agent reports a start. Outages that no monitor sees are not counted.".to_owned());
     lines.extend(report.gaps.iter().cloned());

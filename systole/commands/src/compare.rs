@@ -3,7 +3,7 @@
 mod schedule;
 
 use crate::{
-    inspection::{findings, survey},
+    inspection::{findings, spares, survey},
     report::{self, Report},
 };
 use clap::Parser;
@@ -70,7 +70,9 @@ impl Arguments {
 }
 
 fn now(source: &mut Source, report: &mut Report) -> Result<u8, Failure> {
-    let survey = survey::ask(source, None)?;
+    let (mut survey, document) = (survey::ask(source, None)?, source.document()?);
+    survey.findings.extend(spares::findings(source, &document));
+    survey.findings.sort_by_key(|it| !it.fails);
     report.set("nodes", json!(survey.nodes));
     findings::Finding::tell_all(&survey.findings, report);
     if !survey.findings.is_empty() {

@@ -29,7 +29,7 @@ use client::{
 };
 use diagnosis::{
     drill::{Forecast, claim::Claim},
-    status,
+    status::{self, Prospects},
 };
 use ocf_agents::probe::Probe;
 use plan::{Fault, Plan};
@@ -179,13 +179,6 @@ fn drill(fault: &Fault, options: &Options) -> Result<u8, Failure> {
     };
     let report = carry_out(&mut source, outlook, options)?;
     print(&report.text());
-    if !rights::is_root() {
-        print(
-            "The drill is in the history. Only root's drills keep their figures for the web page.\n",
-        );
-    } else if let Err(failure) = report.keep(source.live()?.config()) {
-        print_error(&format!("{NAME}: {}", failure.text));
-    }
     report.write(options.json.as_deref(), options.junit.as_deref())?;
     Ok(if report.ok { exit::OK } else { exit::ERROR })
 }
@@ -218,14 +211,15 @@ impl Outlook {
         let forecast = Forecast::of(&cib, &plan.effect(now_s), now_s)?;
         plan.check(&forecast)?;
         traces::check_means(&plan.act, source.live()?.config())?;
+        // They include what the nodes lack for their next roles.
         let problems = status::unintended_problems(&cib, &view)?;
         let mut objections: Vec<String> = problems.into_iter().map(|p| p.what).collect();
         objections.extend((!is_idle).then(|| "The cluster is busy.".to_owned()));
         objections.extend(plan.objections(&forecast, &view, &source.own_node()));
-        for node in &forecast.fenced {
-            objections.extend(status::recovery_blocker(source, &cib, now_s, node));
-            let votes = status::votes_now(&cib, Some(source), now_s);
-            if votes.needed().contains(node) {
+        let prospects = (!forecast.fenced.is_empty()).then(|| Prospects::ask(source, &cib, now_s));
+        for (node, prospects) in forecast.fenced.iter().zip(prospects.iter().cycle()) {
+            objections.extend(prospects.hindrance(node).map(|it| it.warning(node)));
+            if prospects.votes().needed().contains(node) {
                 objections.push(format!("Without {node} the rest would have no quorum."));
             }
         }
@@ -368,7 +362,9 @@ fn carry_out(source: &mut Source, outlook: Outlook, options: &Options) -> Result
         DrillStage::Failed
     };
     let deeds = [withdrawn, proved, Deed::Drill(verdict, plan.what.clone())];
-    if let Err(failure) = traces.end(source, &deeds) {
+    let mut lines = report.for_history();
+    lines.extend(deeds.iter().flat_map(Deed::lines));
+    if let Err(failure) = traces.end(source, lines) {
         print_error(&format!(
             "{NAME}: the drill is not in the history: {}",
             failure.text

@@ -123,12 +123,12 @@ impl Forecast {
     }
 
     /// The forecast for a restart of these primitives, which are stopped by the document `stopped`. What has been stopped has no
-    /// stickiness, so it may start on another node.
+    /// stickiness, so it may start on another node. Also returns the state after the restart.
     pub(crate) fn of_restart(
         document: &Element,
         stopped: &Element,
         names: BTreeSet<String>,
-    ) -> Self {
+    ) -> (Self, Option<View>) {
         let now_s = time::now_s();
         let end = status::settled_document(stopped, now_s).and_then(|mut again| {
             *again.child_or_insert("configuration") = document.child("configuration")?.clone();
@@ -143,13 +143,14 @@ impl Forecast {
                 false => format!("Move {name} ( {} -> {} )", listed(&from), listed(&to)),
             }
         };
-        Self {
+        let forecast = Self {
             actions: names.iter().map(action).map(Action::plain).collect(),
             scope: Scope::of(names.clone()).with_relatives([document, stopped]),
             starts: names,
             demotes: Self::of(document, stopped).demotes,
             ..Self::of(document, document)
-        }
+        };
+        (forecast, end)
     }
 
     /// What the change has started or monitors differently, and the cluster restarts again and again.

@@ -12,5 +12,6 @@ pub(crate) mod machine;
 pub(crate) mod need;
 pub(crate) mod risks;
 pub(crate) mod rivals;
+pub(crate) mod spares;
 pub(crate) mod survey;
 mod switch_over;

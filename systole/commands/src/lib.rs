@@ -6,6 +6,7 @@
 #[macro_use(eprint, eprintln, print, println)]
 extern crate anstream;
 
+mod access;
 pub mod availability;
 pub mod cluster;
 pub mod compare;
@@ -48,6 +49,7 @@ mod stash;
 mod table;
 mod task_process;
 mod tasks;
+mod trial;
 pub mod upgrade;
 mod validation;
 pub mod version;

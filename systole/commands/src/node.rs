@@ -132,7 +132,7 @@ impl Verb {
             ));
         }
         if let Some(end) = end {
-            order.warnings = crate::inspection::learned::left_behind(&mut source, &document, end);
+            order.warnings = crate::inspection::spares::warnings(&mut source, &document, end);
         }
         let Some((_, view)) = order.carry_out(&mut source, &which.manner, report, &[], goal)?
         else {

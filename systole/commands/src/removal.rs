@@ -13,13 +13,8 @@ use cib::{
     agents::{Agent, Capability},
     options::resource::TARGET_ROLE,
 };
-use client::{
-    Failure, exit, nodes,
-    source::{Source, of_daemon},
-    time,
-};
+use client::{Failure, exit, nodes, source::Source, time};
 use ocf_agents::mirror;
-use protocol::request::Request;
 use scheduler::view::View;
 use std::{
     collections::BTreeSet,
@@ -58,7 +53,8 @@ pub(crate) fn resources(
     traces.refuse_dependents(&document, force)?;
     let progress = Progress::begin(format!("Stopping {}", tops.join(", ")));
     if !source.is_file() {
-        check_rights(source)?;
+        // A removal ends with requests that such a user is denied, so it must not get to stop the resources first.
+        crate::access::check_is_free(source)?;
         refuse_unmanaged(&document, tops)?;
         stop(source, tops, limit)?;
         // An earlier attempt may have left a sign of success.
@@ -126,12 +122,6 @@ fn kept_by_agent(primitive: &Element) -> impl Iterator<Item = String> {
         format!("master-{id}"),
         format!("{id}{}", cib::notes::OF_JOB),
     ])
-}
-
-/// A removal ends with a clean-up. Whoever is denied that is also denied this request, and must not get to stop the resources first.
-fn check_rights(source: &mut Source) -> Result<(), Failure> {
-    let answer = source.live()?.request(&Request::PrivateAttributes, None);
-    answer.map(drop).map_err(of_daemon)
 }
 
 /// The order to stop would stay, and take effect when nobody expects it any more.

@@ -219,7 +219,7 @@ fn check(
     for node in &plan.nodes {
         let forecast = worker::emptying(document, node)?;
         if let Some(end) = &forecast.end {
-            for warning in crate::inspection::learned::left_behind(source, document, end) {
+            for warning in crate::inspection::spares::warnings(source, document, end) {
                 report.line(&format!("Warning: {warning}"));
             }
         }

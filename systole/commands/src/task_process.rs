@@ -31,6 +31,7 @@ pub(crate) fn run() -> Result<u8, Failure> {
                 &files::perform(&task).map_err(|text| Failure::new(exit::ERROR, text))?,
             )
         }
+        Kind::Trial(_) => return crate::trial::run(),
         Kind::Ready(_) => {}
         Kind::Begin(order) => Permit::grant(source, order)?,
         Kind::Resume(order) => Permit::renew(source, order)?,

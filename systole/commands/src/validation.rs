@@ -53,7 +53,7 @@ pub(crate) fn objection(
     })
 }
 
-fn lacked_address(output: &str) -> Option<IpAddr> {
+pub(crate) fn lacked_address(output: &str) -> Option<IpAddr> {
     let ending = format!(" failed ({}:", nix::libc::EADDRNOTAVAIL);
     let (socket, _) = output.rsplit_once("bind() to ")?.1.split_once(&ending)?;
     Some(socket.parse::<SocketAddr>().ok()?.ip())

@@ -15,7 +15,7 @@ use dashboard::{
     terminal::{Screen, Terminal, Wish, keys},
 };
 use diagnosis::{
-    addresses, explain,
+    addresses,
     history::{Past, Story},
     status::glance::{self, Watcher},
 };
@@ -120,14 +120,15 @@ fn past(time: &str) -> Result<Scene, Failure> {
 }
 
 fn supposed(change: &str) -> Result<Scene, Failure> {
-    let now_s = time::now_s();
-    let document = explain::suppose(Source::from_environment()?.document()?, change, now_s)?;
-    let picture = glance::settled(&document, now_s).ok_or_else(|| {
-        Failure::new(
-            exit::TIMEOUT,
-            "the cluster is too large to simulate in time",
-        )
-    })?;
+    let mut source = Source::from_environment()?;
+    let document = source.document()?;
+    let picture =
+        glance::after(&mut source, &document, change, time::now_s())?.ok_or_else(|| {
+            Failure::new(
+                exit::TIMEOUT,
+                "the cluster is too large to simulate in time",
+            )
+        })?;
     Ok(Scene::new(picture, addresses::by_resource(&document)))
 }
 

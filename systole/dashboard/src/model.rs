@@ -46,6 +46,9 @@ pub struct Picture {
     pub resources: Vec<Resource>,
     /// What is wrong, worst first.
     pub problems: Vec<Problem>,
+    /// What is not wrong now, but worth knowing.
+    #[serde(default)]
+    pub notes: Vec<Problem>,
     /// The latest events, oldest first.
     pub timeline: Vec<Entry>,
 }
@@ -67,6 +70,14 @@ impl Picture {
         match self.problems.is_empty() {
             true => Tone::Good,
             false => Tone::Bad,
+        }
+    }
+
+    /// The same where the notes are shown too.
+    pub(crate) fn tone_with_notes(&self) -> Tone {
+        match self.notes.is_empty() {
+            true => self.tone(),
+            false => self.tone().max(Tone::Notice),
         }
     }
 
@@ -125,8 +136,25 @@ pub struct Resource {
     pub tone: Tone,
     /// The nodes on which it is in service; none for a group, whose members have them.
     pub nodes: Vec<String>,
+    /// Those of them on which it is promoted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub primaries: Vec<String>,
     /// A start or stop that is under way.
     pub progress: Option<Progress>,
+}
+
+impl Resource {
+    pub(crate) fn is_primary_on(&self, node: &str) -> bool {
+        self.primaries.iter().any(|it| it == node)
+    }
+
+    /// Its name on the card of a node.
+    pub(crate) fn name_on(&self, node: &str) -> String {
+        match self.is_primary_on(node) {
+            true => format!("{} (primary)", self.id),
+            false => self.id.clone(),
+        }
+    }
 }
 
 /// How far an operation has come.
@@ -254,7 +282,7 @@ pub struct Availability {
     pub services: Vec<Service>,
     /// What cost the most, first.
     pub costs: Vec<Cost>,
-    /// The drills whose reports are kept, beside what really happened.
+    /// The drills, beside what really happened.
     pub drills: Vec<Drill>,
 }
 
@@ -365,7 +393,7 @@ impl Outage {
     }
 }
 
-/// The outages of one kind of cause.
+/// The interruptions of one kind of cause. Outages of several resources at the same time count once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cost {
     /// The kind.
@@ -379,14 +407,18 @@ pub struct Cost {
 /// What a drill promised, and what happened.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Drill {
-    /// The file of its report.
+    /// The file of its report. It is empty for a drill that the cluster's history tells of.
     pub file: String,
+    /// When a drill of this cluster began, in local time: `2026-12-26 03:12:01`.
+    pub began: Option<String>,
     /// Its name.
     pub name: String,
     /// The fault that it caused.
     pub fault: String,
     /// Whether every expectation held.
     pub ok: bool,
+    /// The expectations that did not hold.
+    pub failures: Vec<String>,
     /// The longest outage of each run, in milliseconds.
     pub runs_ms: Vec<i64>,
     /// The real outages with such a cause, in milliseconds.
@@ -394,14 +426,6 @@ pub struct Drill {
 }
 
 impl Drill {
-    /// When a drill of this cluster began, in local time. Its file is named after that: `2026-12-26T03:12:01-move.json`.
-    #[must_use]
-    pub fn began(&self) -> Option<String> {
-        let (day, clock) = self.file.get(..19)?.split_once('T')?;
-        let is_time = day.len() == 10 && clock.split(':').count() == 3;
-        is_time.then(|| format!("{day} {clock}"))
-    }
-
     /// Promise and reality in one sentence.
     #[must_use]
     pub fn verdict(&self) -> String {

@@ -13,6 +13,7 @@ mod keeper;
 mod listen;
 mod pages;
 mod plots;
+mod proposals;
 mod routes;
 mod sessions;
 

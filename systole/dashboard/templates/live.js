@@ -3,6 +3,25 @@ const [glance, stale, said] = ["glance", "stale", "said"].map((id) => document.g
 const SILENCE_MS = 8000; // The server sends something every 3 s.
 let source;
 let heard = new Date();
+const PRESS_MS = 2000; // The longest that an update waits for a button or a finger.
+const CLICK_MS = 100; // The click comes a moment after the release.
+let pending = "";
+let heldUntil = 0;
+
+/** Shows the latest update. A click is lost if its link is replaced between the press and the release, so it waits for that. */
+function show() {
+  if (!pending) return;
+  if (Date.now() < heldUntil) return void setTimeout(show, CLICK_MS);
+  const focused = glance.contains(document.activeElement) && document.activeElement.id;
+  [glance.innerHTML, pending] = [pending, ""];
+  if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
+  const verdict = glance.querySelector("h1").textContent;
+  if (said.textContent !== verdict) said.textContent = verdict;
+  entitle();
+}
+
+glance.addEventListener("pointerdown", () => (heldUntil = Date.now() + PRESS_MS));
+addEventListener("pointerup", () => (heldUntil = Date.now() + CLICK_MS));
 
 /** Lets the tab show a problem while the page is in the background. */
 function entitle() {
@@ -17,13 +36,9 @@ function listen() {
     heard = new Date();
     stale.textContent = "";
     glance.classList.remove("stale");
-    if (!data) return entitle();
-    const focused = glance.contains(document.activeElement) && document.activeElement.id;
-    glance.innerHTML = data;
-    if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
-    const verdict = glance.querySelector("h1").textContent;
-    if (said.textContent !== verdict) said.textContent = verdict;
     entitle();
+    pending = data || pending;
+    show();
   };
 }
 

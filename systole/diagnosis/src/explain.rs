@@ -1,6 +1,6 @@
 //! `systole explain`: why a resource is where it is, what blocks it, and what would have to change.
 
-mod quorum;
+mod hindered;
 mod reasons;
 mod remedy;
 mod render;
@@ -21,9 +21,10 @@ use scheduler::{explain::Explanation, view::View};
 use crate::{
     history,
     next_start::NextStarts,
-    no_primary, restarts, status,
+    no_primary, restarts,
+    status::{Prospects, Supposition, quorum},
     waiting::Waits,
-    what_if::{Edit, status::NodeChange},
+    what_if::Edit,
 };
 use client::{
     CommonArguments, Failure, Tool, exit,
@@ -32,6 +33,7 @@ use client::{
     source::{self, Source},
     time,
 };
+use hindered::Corrector;
 use remedy::{Case, Goal, Remedy, Search};
 
 /// The time spent searching for changes that would help, in seconds. Each try runs the scheduler, which takes tenths of
@@ -110,33 +112,32 @@ impl Tool for Arguments {
         {
             output.line(&format!("{half}\n"));
         }
-        let mut edits: Vec<Edit> = self
+        let edits: Vec<Edit> = self
             .suppose
             .iter()
             .map(|text| Edit::parse(text))
             .collect::<Result<_, _>>()?;
-        let rest = quorum::left(&cib, self.live(), &edits, now_s);
-        if let Some(rest) = &rest {
-            if !self.json && !output.is_xml() {
-                rest.line()
-                    .iter()
-                    .for_each(|line| output.line(&format!("{line}\n")));
-            }
-            rest.suppose(&mut edits);
-        }
-        let recovery_blockers = self.recovery_blockers(&cib, &edits, now_s);
+        let prospects = Prospects::for_changes(self.live().as_mut(), &cib, &edits, now_s);
+        let Supposition {
+            document: supposed,
+            edits,
+            quorum,
+        } = prospects.suppose(&cib, edits, now_s)?;
+        let corrector = Corrector::of(&prospects, &supposed, now_s);
+        let loses_quorum = matches!(quorum, Some(quorum::QuorumEffect::Minority(_)));
         if !self.json && !output.is_xml() {
-            recovery_blockers
-                .iter()
-                .for_each(|line| output.line(&format!("{line}\n")));
+            let warnings = quorum.and_then(|it| it.line()).into_iter();
+            let commits = loses_quorum.then(|| hindered::waiting_commits(&supposed, now_s));
+            for line in warnings
+                .chain(corrector.warnings())
+                .chain(commits.into_iter().flatten())
+            {
+                output.line(&format!("{line}\n"));
+            }
         }
         if live.as_ref().is_some_and(|it| it.quorate) && !self.json && !output.is_xml() {
             let warning = reasons::unprobed(&cib, now_s, self.resource.as_deref());
             warning.inspect(|line| output.line(&format!("{line}\n")));
-        }
-        let mut supposed = cib.clone();
-        for edit in &edits {
-            edit.apply(&mut supposed, now_s)?;
         }
         if let Some(file) = &self.save_input {
             source::write_document(file, &supposed)?;
@@ -148,16 +149,18 @@ impl Tool for Arguments {
             reasons::add_waits(&cib, now_s, &waits, all);
         };
         let Some(resource) = &self.resource else {
-            if !edits.is_empty() && !self.json {
-                tell_changes(&cib, &supposed, now_s, output);
+            // The fencing that is missing would also bring the quorum back, so the actions without one never take place.
+            if !edits.is_empty() && !self.json && !(loses_quorum && corrector.has_stall()) {
+                tell_changes(&cib, &supposed, corrector.has_stall(), now_s, output);
             }
             let mut all = reasons::idle(&supposed, now_s, edits.is_empty());
+            corrector.complete(&mut all, &supposed, now_s);
             name_waits(&mut all);
             let seen = reasons::only_last_seen(&supposed, now_s);
             let code = match all.is_empty() && !seen.is_empty() && !self.json {
                 // It is unknown whether they still run.
                 true => exit::OK,
-                false => self.overview(&all, !recovery_blockers.is_empty(), output),
+                false => self.overview(&all, output),
             };
             if !self.json {
                 if !seen.is_empty() {
@@ -181,7 +184,7 @@ impl Tool for Arguments {
             promoted: self.promoted,
             search: Duration::from_secs(self.search_time),
         };
-        let answer = answer(&supposed, before, now_s, &question);
+        let answer = answer(&supposed, before, now_s, &question, &corrector);
         let answer = answer.map_err(|failure| {
             let is_there = supposed.find_id(resource).is_some();
             let deleted = (!is_there).then(|| self.deleted(resource)).flatten();
@@ -248,23 +251,6 @@ impl Arguments {
         self.live()?.live().ok()?.view().ok()
     }
 
-    /// Returns what would go wrong on the running cluster if the nodes failed that are assumed to.
-    fn recovery_blockers(&self, cib: &Element, edits: &[Edit], now_s: i64) -> Vec<String> {
-        let mut failed = edits.iter().filter_map(|edit| match edit {
-            Edit::Node(NodeChange::Fail, node) => Some(node),
-            _ => None,
-        });
-        let Some(first) = failed.next() else {
-            return Vec::new();
-        };
-        let Some(mut source) = self.live() else {
-            return Vec::new();
-        };
-        let all = std::iter::once(first).chain(failed);
-        all.filter_map(|node| status::recovery_blocker(&mut source, cib, now_s, node))
-            .collect()
-    }
-
     /// Returns the time to decide for, as in `crm_simulate`: the requested time, else the recorded one, else now.
     fn moment(&self, cib: &Element) -> Result<i64, Failure> {
         if let Some(text) = &self.set_datetime {
@@ -275,15 +261,13 @@ impl Arguments {
         Ok(recorded.unwrap_or_else(|| jiff::Timestamp::now().as_second()))
     }
 
-    /// Prints a line for each of these resources that do not run. `waits`: a problem was reported first that keeps them
-    /// from running.
-    fn overview(&self, all: &[Explanation], waits: bool, output: &mut Output) -> u8 {
+    /// Prints a line for each of these resources that do not run.
+    fn overview(&self, all: &[Explanation], output: &mut Output) -> u8 {
         if self.json {
             output.line(&render::overview_json(all));
         } else if all.is_empty() {
             output.line(match self.suppose.is_empty() {
                 true => "Every resource runs.",
-                false if waits => "Every resource would be started once that is resolved.",
                 false => "Every resource would be running after that, unless its agent fails.",
             });
         }
@@ -300,24 +284,19 @@ impl Arguments {
     }
 }
 
-/// Returns the document of a running cluster after a change as `--if` takes it, with its effect on the quorum.
+/// Returns the document after a change as `--if` takes it. It does not ask whether the cluster could follow that change.
 pub fn suppose(mut cib: Element, change: &str, now_s: i64) -> Result<Element, Failure> {
-    let mut edits = vec![Edit::parse(change)?];
-    if let Some(rest) = quorum::left(&cib, Source::from_environment().ok(), &edits, now_s) {
-        rest.suppose(&mut edits);
-    }
-    for edit in &edits {
-        edit.apply(&mut cib, now_s)?;
-    }
+    Edit::parse(change)?.apply(&mut cib, now_s)?;
     Ok(cib)
 }
 
-/// Prints the actions the cluster would take because of the assumed changes.
-fn tell_changes(before: &Element, after: &Element, now_s: i64, output: &mut Output) {
+/// Prints the actions the cluster would take because of the assumed changes. `waits`: a fencing among them would not succeed.
+fn tell_changes(before: &Element, after: &Element, waits: bool, now_s: i64, output: &mut Output) {
     let actions = new_actions(before, after, now_s);
-    output.line(match actions.is_empty() {
-        true => "The cluster would take no action.",
-        false => "The cluster would:",
+    output.line(match (actions.is_empty(), waits) {
+        (true, _) => "The cluster would take no action.",
+        (false, true) => "Only once that is resolved, the cluster would:",
+        (false, false) => "The cluster would:",
     });
     for action in &actions {
         output.line(&format!("  {action}"));
@@ -375,6 +354,7 @@ fn answer(
     before: Option<&Element>,
     now_s: i64,
     question: &Question,
+    corrector: &Corrector,
 ) -> Result<Answer, Failure> {
     let Question { resource, on, .. } = *question;
     let explained = |cib: &Element| {
@@ -384,7 +364,8 @@ fn answer(
         };
         reasons::explained(cib, now_s, resource).ok_or_else(missing)
     };
-    let explanation = explained(cib)?;
+    let mut explanation = explained(cib)?;
+    corrector.correct(&mut explanation);
     if let Some(node) = on
         && !explanation.nodes.iter().any(|row| row.node == node)
     {
@@ -406,15 +387,21 @@ fn answer(
         resource,
         until: Instant::now() + question.search,
     };
-    let is_wanted = !question.search.is_zero();
-    let search = is_wanted.then(|| remedy::find(&case, &explanation, &goal));
+    // On a copy every fencing succeeds, so any change would seem to help a resource that waits for one.
+    let is_wanted = !question.search.is_zero() && !corrector.waits(resource);
+    let mut search = is_wanted.then(|| remedy::find(&case, &explanation, &goal));
+    let lifts_bar = |edit: &Edit| matches!(edit, Edit::Without(id) if corrector.is_bar(id));
+    if let Some(search) = &mut search {
+        search.remedies.retain(|it| !it.edits.iter().any(lifts_bar));
+    }
     let elsewhere = before.map_or_else(Vec::new, |before| {
         plan_differences(before, cib, now_s, &explanation)
     });
-    let (view, leader) = (
+    let (view, mut leader) = (
         View::of(cib, now_s),
         reasons::leader(cib, now_s, &explanation),
     );
+    leader.iter_mut().for_each(|it| corrector.correct(it));
     let why = |view: &View, of: &Explanation| no_primary::why(view, of, view.summary.quorate);
     let earlier = before.map(explained).transpose()?;
     let why_earlier = before
@@ -519,7 +506,9 @@ pub fn in_words(
         promoted: false,
         search: Duration::from_secs(SEARCH_S),
     };
-    let answer = answer(cib, None, now_s, &question)?;
+    let prospects = Prospects::default();
+    let corrector = Corrector::of(&prospects, cib, now_s);
+    let answer = answer(cib, None, now_s, &question, &corrector)?;
     render::text(&answer, cib, output);
     Ok(())
 }

@@ -27,6 +27,7 @@ pub mod routes;
 mod settled_state;
 pub mod status;
 mod successors;
+pub mod trials;
 pub mod unsafe_settings;
 pub mod verification;
 pub mod view;

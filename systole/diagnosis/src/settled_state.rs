@@ -13,7 +13,7 @@ use std::{
 };
 
 /// The time spent on scheduler runs. With thousands of resources each takes tenths of a second.
-const LIMIT: Duration = Duration::from_secs(3);
+pub(crate) const LIMIT: Duration = Duration::from_secs(3);
 /// The maximum number of transitions. If there is always another one, it changes nothing that matters here.
 const ROUNDS: usize = 10;
 

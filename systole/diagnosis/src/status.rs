@@ -28,12 +28,15 @@ mod passwords;
 pub mod pauses;
 pub mod pending;
 mod problems;
+mod prospects;
+pub(crate) mod quorum;
 mod quorum_device;
 mod recorded;
 mod remotes;
 mod rooms;
 mod routes;
 mod services;
+mod spares;
 mod split_address;
 mod staleness;
 pub mod takeover;
@@ -48,6 +51,7 @@ use crate::{
     drill::{claim::Claim, record},
     history,
     settled_state::{self, Detail, Limit},
+    trials::Trials,
     view::in_service::is_disabled,
     view::{
         Lookup,
@@ -73,13 +77,14 @@ pub use loss::proves_too_little;
 pub use lost_voters::{has_plain_majority, rules as quorum_rules};
 pub use network::is_cut;
 use network::{Cut, DownLink, Link};
-pub(crate) use pair::Pair;
+use pair::Pair;
 pub(crate) use problems::can_fence;
 pub use problems::{Problem, of_drill, problem, starts_nothing};
+pub(crate) use prospects::Supposition;
+pub use prospects::{Hindrance, Prospects};
 use protocol::view::ABSENT;
 use protocol::{
     electorate::Rules,
-    record::Record,
     view::{Alone, Awaited, NodeView, PauseView, Waits},
 };
 use recorded::Recorded;
@@ -101,7 +106,6 @@ use std::{
     time::{Duration, Instant},
 };
 use unprobed::Unprobed;
-pub(crate) use votes::Minority;
 pub use votes::Votes;
 
 /// Shows the state of the cluster and its problems. The exit code is 1 if something is wrong.
@@ -261,52 +265,6 @@ fn mark_offline(view: &mut View, live: &NodeView, links: &[Link]) {
     }
 }
 
-/// The nodes that count towards quorum now.
-fn votes(view: &View, live: Option<&NodeView>, fencing: &Fencing, rules: Option<Rules>) -> Votes {
-    let is_paused = live.is_some_and(|live| !live.pauses.is_empty());
-    let can_fence = fencing.parts_halves() && !is_paused;
-    Votes::of(view, live, rules.unwrap_or_default(), can_fence)
-}
-
-/// The same, for callers that have not asked the cluster yet.
-pub fn votes_now(cib: &Element, source: Option<&mut Source>, now_s: i64) -> Votes {
-    let view = View::of(cib, now_s);
-    let Some(source) = source else {
-        return Votes::of(&view, None, Rules::default(), view.summary.options.fencing);
-    };
-    let live = state(source, None).ok().flatten();
-    let mut fencing = Fencing::of(&view);
-    fencing.ask(&view, source);
-    fencing.settle(&view);
-    votes(&view, live.as_ref(), &fencing, lost_voters::rules(source))
-}
-
-/// Returns what would block recovery if `node` failed and cannot be read from the document: no working fence device.
-pub fn recovery_blocker(
-    source: &mut Source,
-    cib: &Element,
-    now_s: i64,
-    node: &str,
-) -> Option<String> {
-    let view = View::of(cib, now_s);
-    if !view.summary.options.fencing {
-        return None;
-    }
-    let mut fencing = Fencing::of(&view);
-    fencing.ask(&view, source);
-    fencing.settle(&view);
-    let waits = match (fencing.reaches(node), fencing.can(node)) {
-        (_, true) => return None,
-        (true, false) => format!(
-            "NOTHING CAN PROVE THAT {node} IS OFF: its resources would wait until it has rebooted or you confirm that it is off"
-        ),
-        (false, false) => format!(
-            "NOTHING CAN FENCE {node}: its resources would wait until it has rebooted or you confirm that it is off"
-        ),
-    };
-    Some(format!("{waits} (stonith_admin --confirm {node})."))
-}
-
 /// The answers of daemons and other nodes.
 #[derive(Debug, Default)]
 struct Asked {
@@ -322,10 +280,7 @@ struct Asked {
     rules: Option<Rules>,
     /// `None`: only what the document says is known.
     fencing: Option<Fencing>,
-    /// Configuration changes made before something failed.
-    revisions: Vec<Record>,
-    /// The starts that have failed according to the flight recorder.
-    failed_starts: Vec<FailedStart>,
+    recorded: Recorded,
     waits: waiting::Waits,
     /// The nodes that the cluster has rebooted a moment ago.
     rebooting: Vec<String>,
@@ -336,6 +291,8 @@ struct Asked {
     low_level: Option<Problem>,
     /// What the nodes have found in the settings of their servers.
     unsafe_settings: Vec<Problem>,
+    /// What the nodes lack for their next roles.
+    trials: Trials,
 }
 
 impl Asked {
@@ -572,6 +529,7 @@ impl Answer {
         let mut now_s = time::now_s();
         let view = Arc::new(View::of(&document, now_s));
         let (until, shared) = (Instant::now() + patience, view.clone());
+        let trials = prospects::try_afresh(view.clone(), is_limited);
         let recorded = Background::start(move || Recorded::read(&shared, is_limited));
         let mut fencing = Fencing::of(&view);
         let as_given = match is_limited {
@@ -580,6 +538,8 @@ impl Answer {
         };
         fencing.ask_until(&view, as_given, &mut source, until);
         let (links, recorded) = (links.wait(until), recorded.wait(until));
+        // A trial that ends later is published, so the next status has it.
+        let trials = trials.wait(until).flatten();
         let mut unknown = fencing.unknown.clone();
         unknown.extend(links.is_none().then(|| {
             background::unknown("whether the links to the other nodes work", "ask again")
@@ -611,20 +571,19 @@ impl Answer {
             down_links: network::reported_down_links(&mut source),
             rules: lost_voters::rules(&mut source),
             links,
-            revisions: recorded.revisions,
-            failed_starts: recorded.failed_starts,
+            recorded,
             waits: waiting::Waits::ask(&mut source, (!is_limited).then_some(&live)),
             in_file,
             ports_in_file: Some(ports),
             rebooting: devices::rebooting(&mut source, &live, now_s),
             low_level: feature_level::too_low(&live, feature_level::is_held(&document, now_s)),
             unsafe_settings: unsafe_settings::problems(&mut source, (&document, &view), now_s),
+            trials: Trials::latest(&mut source, trials),
             live: Some(live),
             fencing: Some(fencing),
         };
         let mut answer = Self::of(&document, &view, asked, now_s);
         answer.is_incomplete = !unknown.is_empty();
-        unknown.extend(recorded.notes);
         answer.notes.splice(..0, unknown);
         Ok(answer)
     }
@@ -647,14 +606,14 @@ impl Answer {
             down_links,
             rules,
             fencing,
-            revisions,
-            failed_starts,
+            recorded,
             waits,
             in_file,
             ports_in_file,
             mut rebooting,
             low_level,
             unsafe_settings,
+            trials,
         } = asked;
         let mut fencing = fencing.unwrap_or_else(|| Fencing::of(view));
         fencing.waived = crate::waiver::holds(cib, view);
@@ -688,16 +647,9 @@ impl Answer {
         fencing.settle(settled);
         let paused = &cluster.fencing_pauses;
         let silent = live.map_or_else(Vec::new, |live| devices::silent(live, &fencing));
-        let can_fence = |node: &str| {
-            let is_barred = live.is_some_and(|live| live.barred_devices(node).next().is_some());
-            fencing.can(node)
-                && !is_barred
-                && !pauses::covers(paused, node)
-                && !silent.contains(&node)
-        };
         let cuts = live.map_or_else(Vec::new, network::cuts);
         let own = cluster.node.as_deref().unwrap_or_default();
-        let services = Services::of(cib, view, &revisions, &cluster, &waits, now_s);
+        let services = Services::of(cib, view, &recorded.revisions, &cluster, &waits, now_s);
         // Worst first: problems of the whole cluster, then what is down, then what is only a restriction.
         let partner = live.and_then(|live| Pair::of(live, rules));
         let of_pair = partner.and_then(|pair| pair.problem(view, &fencing));
@@ -755,11 +707,16 @@ impl Answer {
         problems.extend(rolling);
         problems.extend(problems::other_nodes(cib, view, &cluster));
         problems.extend(services.failed_before);
-        let failed_starts = failed_starts::forgotten(failed_starts, view);
+        let failed_starts = failed_starts::forgotten(recorded.failed_starts, view);
         let untold = failed_starts
             .iter()
             .filter(|it| !it.is_of_failing_check(view));
         problems.extend(untold.map(FailedStart::problem));
+        let verdicts = match cluster.quorum && !is_limited {
+            true => trials.verdicts(cib, view, now_s),
+            false => Vec::new(),
+        };
+        problems.extend(spares::problems(&verdicts, &failed_starts));
         problems.extend(
             at_rest
                 .as_deref()
@@ -771,18 +728,11 @@ impl Answer {
         problems.extend(services.stopped);
         problems.extend(by_hand::demotions(cib, view));
         problems.extend(by_hand::bans(cib, view));
-        let votes = self::votes(view, live, &fencing, rules);
-        let loss = loss::find(
-            cib,
-            view,
-            cluster.quorum,
-            &votes,
-            &can_fence,
-            &failed_starts,
-            (limit, memory),
-        )
-        .filter(|_| !is_limited)
-        .map(|it| it.without(cluster.unprobed.names(view)));
+        let prospects = Prospects::of(view, (live, rules), &fencing, (&failed_starts, &verdicts));
+        let votes = prospects.votes();
+        let loss = loss::find(cib, view, cluster.quorum, &prospects, (limit, memory))
+            .filter(|_| !is_limited)
+            .map(|it| it.without(cluster.unprobed.names(view)));
         let is_paused = !paused.is_empty() || !fencing.resting.is_empty();
         let pair = loss.as_ref().and_then(Loss::helpless_pair);
         let weakness = fencing.weakness(pair).filter(|_| !is_paused && !is_limited);
@@ -804,7 +754,7 @@ impl Answer {
         notes.splice(..0, copies::risks(cib));
         // A file does not say who votes, and knows no witness.
         let rooms = match live.is_some() && cluster.quorum && !is_limited {
-            true => rooms::of(cib, &votes),
+            true => rooms::of(cib, votes),
             false => Vec::new(),
         };
         notes.extend(rooms::note(&rooms));
@@ -824,6 +774,7 @@ impl Answer {
         notes.extend(problems::first_step(view).filter(|_| !fencing.waived));
         notes.extend(fencing::notes(cib, settled, cluster.quorum));
         notes.extend(copies::notes(&reported));
+        notes.extend(spares::notes(&verdicts, &trials));
         notes.extend(checks::note(cib));
         notes.extend(plain_passwords);
         notes.extend(converted::note(cib));
@@ -861,6 +812,7 @@ impl Answer {
         if !cluster.is_rejected && !partner.is_some_and(Pair::is_deciding) {
             notes.splice(..0, live.and_then(may_lack_changes));
         }
+        notes.splice(..0, recorded.notes);
         Self {
             nodes: cluster.node_states(view),
             links,

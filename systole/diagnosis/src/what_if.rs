@@ -74,6 +74,11 @@ impl Edit {
         })
     }
 
+    /// Whether a node comes or goes.
+    pub(crate) fn is_of_a_node(&self) -> bool {
+        matches!(self, Self::Node(..) | Self::Fenced(_))
+    }
+
     /// Applies the change to a document.
     ///
     /// # Errors

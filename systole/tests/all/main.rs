@@ -7,6 +7,7 @@ mod cluster;
 mod config;
 mod everyday;
 mod explain;
+mod forecasts;
 mod gfs2;
 mod habits;
 mod install;

@@ -85,8 +85,8 @@ fn run(arguments: &Arguments, output: &mut Output) -> Result<u8, Failure> {
     }
     if arguments.live_check && arguments.verbose > 1 && !arguments.quiet && !output.is_xml() {
         let mut source = Source::from_environment()?;
-        let votes = status::votes_now(&document, Some(&mut source), time::now_s());
-        output.line(&format!("quorum: {}", votes.survives()));
+        let prospects = status::Prospects::ask(&mut source, &document, time::now_s());
+        output.line(&format!("quorum: {}", prospects.votes().survives()));
     }
     let ignored_settings = ignored_settings(&document);
     let is_new = |text: &&String| !said.covers(text);

@@ -89,7 +89,9 @@ fn a_drill_asks_first_leaves_nothing_and_is_remembered() {
         let said = lab
             .sh("beta", "systole status --drills; systole availability web")
             .text;
-        said.contains("  move web\n") && said.contains("drill: ")
+        said.contains("  move web\n")
+            && said.contains("drill: ")
+            && said.contains("move: the longest outage in 1 run")
     });
 }
 

@@ -9,6 +9,7 @@ mod daemons;
 mod guards;
 mod nfs;
 mod reads;
+mod spares;
 mod stalls;
 mod timers;
 

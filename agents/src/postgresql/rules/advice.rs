@@ -149,6 +149,17 @@ pub(crate) fn without_primary(
     })
 }
 
+pub(crate) fn read_only_standby(service: &str, node: &str) -> Advice {
+    Advice::new(
+        format!(
+            "The standby of {service} on {node} would REFUSE WRITES as the primary, because default_transaction_read_only is on there"
+        ),
+        format!(
+            "if that is not intended: systole service set {service} default_transaction_read_only=off"
+        ),
+    )
+}
+
 /// `log` is the server's log file.
 pub(crate) fn stopped_replay(service: &str, node: &str, cause: Cause, log: &str) -> Advice {
     let restart = "wait; the cluster restarts that server, if it manages it";

@@ -18,7 +18,7 @@ pub struct DispatchReply {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Task {
-    #[prost(oneof = "task::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "task::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     pub kind: ::core::option::Option<task::Kind>,
 }
 /// Nested message and enum types in `Task`.
@@ -49,6 +49,9 @@ pub mod task {
         /// work on the node's copy of a service's files
         #[prost(message, tag = "8")]
         Files(super::Files),
+        /// try what the node would need to take resources over
+        #[prost(message, tag = "9")]
+        Trial(super::Nothing),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -10,6 +10,7 @@ use client::{Failure, exit};
 use dashboard::model::Entry;
 use diagnosis::drill::{
     Forecast,
+    record::Summary,
     report::{self, Run},
 };
 use serde_json::{Value, json};
@@ -18,13 +19,6 @@ use std::{
     io,
     path::{Path, PathBuf},
 };
-use transport::config::Config;
-
-/// The number of reports that a node keeps.
-const KEPT: usize = 50;
-
-/// How the name of a kept report begins.
-const STAMP: &str = "%Y-%m-%dT%H:%M:%S";
 
 /// What the scheduler would do.
 pub(super) fn prediction(plan: &Plan, forecast: &Forecast) -> String {
@@ -127,36 +121,19 @@ impl Report {
         })
     }
 
-    /// Keeps the figures where `systole availability` and the web page find them. Everybody may read them there, so events and
-    /// the names of probes are left out.
-    pub(super) fn keep(&self, config: &Config) -> Result<(), Failure> {
-        let directory = config.paths.drills_dir();
-        let time = self
-            .events
-            .first()
-            .map_or_else(jiff::Timestamp::now, |event| {
-                jiff::Timestamp::from_millisecond(event.at_ms).unwrap_or_default()
-            });
-        let time = time
-            .to_zoned_datetime(jiff::tz::TimeZone::system())
-            .strftime(STAMP)
-            .to_string();
-        let file = directory.join(format!("{time}-{}.json", self.name));
-        fs::create_dir_all(&directory)
-            .and_then(|()| fs::write(&file, format!("{:#}\n", self.figures())))
-            .and_then(|()| prune(&directory, KEPT))
-            .map_err(|error| unwritable(&file, &error))
+    /// Returns the lines by which every node learns the drill's figure and its failures.
+    pub(super) fn for_history(&self) -> Vec<String> {
+        Summary::lines(
+            self.name,
+            self.measured().longest_outage_ms(),
+            &self.broken(),
+        )
     }
 
     fn broken(&self) -> Vec<String> {
         let all = self.checks.iter();
         all.flat_map(|c| c.broken.iter().map(|what| format!("{}: {what}", c.name)))
             .collect()
-    }
-
-    /// The report that everybody may read.
-    fn figures(&self) -> Value {
-        json!(self.report_of(self.measured()))
     }
 
     fn json(&self) -> Value {
@@ -199,20 +176,6 @@ impl Report {
     }
 }
 
-/// Removes all but the newest reports that drills have kept. What an administrator has copied there stays.
-fn prune(directory: &Path, kept: usize) -> io::Result<()> {
-    let is_ours = |file: &PathBuf| {
-        let name = file.file_name().unwrap_or_default().as_encoded_bytes();
-        let report = || serde_json::from_slice::<Value>(&fs::read(file).ok()?).ok();
-        jiff::fmt::strtime::BrokenDownTime::parse_prefix(STAMP, name).is_ok()
-            && report().is_some_and(|r| r["live"] == true && r.get("prediction").is_none())
-    };
-    let files = fs::read_dir(directory)?.flatten().map(|entry| entry.path());
-    let mut ours: Vec<PathBuf> = files.filter(is_ours).collect();
-    ours.sort();
-    ours.iter().rev().skip(kept).try_for_each(fs::remove_file)
-}
-
 /// Finds out before the drill that its report could not be written.
 pub(super) fn check_writable<'f>(
     mut files: impl Iterator<Item = &'f PathBuf>,
@@ -226,32 +189,4 @@ pub(super) fn check_writable<'f>(
 fn unwritable(file: &Path, error: &io::Error) -> Failure {
     let text = format!("cannot write {}: {error}", file.display());
     Failure::new(exit::CANNOT_CREATE, text)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_oldest_of_our_own_reports_are_removed() {
-        let dir = tempfile::tempdir().unwrap();
-        let files = [
-            (
-                "2026-01-01T10:00:00-node-crash.json",
-                r#"{"drill": "of a lab"}"#,
-                true,
-            ),
-            ("2026-01-02T10:00:00-move.json", r#"{"live": true}"#, false),
-            ("2026-01-03T10:00:00-fence.json", r#"{"live": true}"#, true),
-            ("2026-01-04T10:00:00-fail.json", r#"{"live": true}"#, true),
-            ("1-audit.json", r#"{"live": true}"#, true),
-        ];
-        for (name, text, _) in files {
-            fs::write(dir.path().join(name), text).unwrap();
-        }
-        prune(dir.path(), 2).unwrap();
-        for (name, _, stays) in files {
-            assert_eq!(dir.path().join(name).exists(), stays, "{name}");
-        }
-    }
 }

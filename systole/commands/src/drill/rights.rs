@@ -1,11 +1,8 @@
 //! Who may drill: whoever may fence. The daemons enforce that at every request; this only refuses before anything has begun.
 
 use super::plan::Fault;
-use client::{
-    Failure, exit,
-    source::{Source, of_daemon},
-};
-use protocol::request::Request;
+use crate::access;
+use client::{Failure, exit, source::Source};
 
 pub(super) fn is_root() -> bool {
     nix::unistd::geteuid().is_root()
@@ -17,18 +14,13 @@ pub(super) fn check(source: &mut Source, fault: Option<&Fault>) -> Result<(), Fa
         return Ok(());
     }
     let refused = |text: String| Err(Failure::new(exit::INSUFFICIENT_PRIVILEGE, text));
-    // Those whom access control lists keep from fencing may not see the lists, but are denied the history as well.
-    match source
-        .live()?
-        .request(&Request::History, None)
-        .map_err(of_daemon)
-    {
+    match access::check_is_free(source) {
         Err(Failure { code, text }) if code == exit::INSUFFICIENT_PRIVILEGE => {
             return refused(format!(
                 "only those who may fence may drill the running cluster: {text}"
             ));
         }
-        answer => drop(answer?),
+        answer => answer?,
     }
     let deed = match fault {
         Some(Fault::DaemonCrash) => "kills a daemon",

@@ -111,7 +111,10 @@ impl Traces {
             exit::EXISTS => Failure::new(exit::UNSAFE, "another drill has just begun"),
             _ => failure,
         })?;
-        note(source, &Deed::Drill(DrillStage::Began, plan.what.clone()))?;
+        note(
+            source,
+            Deed::Drill(DrillStage::Began, plan.what.clone()).lines(),
+        )?;
         Ok(traces)
     }
 
@@ -192,9 +195,9 @@ impl Traces {
     }
 
     /// Adds these lines to the history, and makes way for the next drill.
-    pub(super) fn end(&self, source: &mut Source, deeds: &[Deed]) -> Result<(), Failure> {
+    pub(super) fn end(&self, source: &mut Source, lines: Vec<String>) -> Result<(), Failure> {
         if Claim::find(&source.document()?).is_some_and(|claim| claim.token == self.token) {
-            deeds.iter().try_for_each(|deed| note(source, deed))?;
+            note(source, lines)?;
         }
         release(source, &self.token)?;
         if !rights::is_root() {
@@ -231,7 +234,7 @@ impl Traces {
             true => DrillStage::Interrupted,
             false => DrillStage::Abandoned,
         };
-        self.end(source, &[Deed::Drill(stage, self.what.clone())])
+        self.end(source, Deed::Drill(stage, self.what.clone()).lines())
     }
 
     fn hand_to_guard(&mut self, config: &Config) -> Result<(), Failure> {
@@ -358,8 +361,8 @@ fn fence(node: &str, time: Duration) -> Result<(), Failure> {
     }
 }
 
-fn note(source: &mut Source, deed: &Deed) -> Result<(), Failure> {
-    for what in deed.lines() {
+fn note(source: &mut Source, lines: Vec<String>) -> Result<(), Failure> {
+    for what in lines {
         let request = Request::Record {
             origin: origin(),
             kind: RecordKind::Done,
@@ -408,7 +411,7 @@ pub(super) fn abandon(source: &mut Source, claim: &Claim) -> Result<(), Failure>
     remove_ban(source, &claim.token)?;
     note(
         source,
-        &Deed::Drill(DrillStage::Abandoned, claim.what.clone()),
+        Deed::Drill(DrillStage::Abandoned, claim.what.clone()).lines(),
     )?;
     release(source, &claim.token)
 }

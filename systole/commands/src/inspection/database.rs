@@ -43,6 +43,16 @@ pub(crate) trait Database {
     /// Notes what a resource needs on this node, or what would disturb it, as far as its parameters do not show that.
     fn add_to_inventory(&self, _need: &Need, _taker: &mut Taker) {}
 
+    /// The files that decide which clients a copy admits, if the replication does not carry them.
+    fn shared_files(&self, _need: &Need) -> Vec<PathBuf> {
+        Vec::new()
+    }
+
+    /// The folder with the libraries that the server loads on demand.
+    fn extensions(&self, _need: &Need) -> Option<PathBuf> {
+        None
+    }
+
     /// The units that may start such a server on this node, besides those in `ocf_runner::KnownProgram`.
     fn units(&self, need: &Need) -> Vec<String>;
 

@@ -50,10 +50,10 @@ pub(super) fn asked_for(question: &Element) -> Option<BTreeSet<&str>> {
 }
 
 /// The checksum with which each configuration file has come from a package of Debian.
-pub(super) struct Pristine(BTreeMap<String, String>);
+pub(crate) struct Pristine(BTreeMap<String, String>);
 
 impl Pristine {
-    pub(super) fn read() -> Self {
+    pub(crate) fn read() -> Self {
         let status = fs::read_to_string("/var/lib/dpkg/status").unwrap_or_default();
         let files = status.lines().filter_map(|line| {
             let (file, rest) = line.strip_prefix(" /")?.split_once(' ')?;
@@ -63,7 +63,7 @@ impl Pristine {
     }
 
     /// Returns the state of a file. It is the same for every version of a package, because the nodes are upgraded in turn.
-    pub(super) fn state(&self, file: &str) -> Option<String> {
+    pub(crate) fn state(&self, file: &str) -> Option<String> {
         let path = Path::new(file);
         let is_pristine = self.0.get(file).is_some_and(|packaged| {
             let sum = machine::beginning(path).map(Md5::digest);

@@ -5,7 +5,7 @@ use ocf_agents::guards::GUARD;
 use ocf_runner::systemd;
 use protocol::level::Level;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs,
     io::{self, Read as _},
     net::IpAddr,
@@ -24,7 +24,7 @@ const MOST_LEVELS: usize = 4;
 /// Enough digits to notice an accident.
 const DIGITS: usize = 12;
 
-pub(super) fn short_digest(bytes: &[u8]) -> String {
+pub(crate) fn short_digest(bytes: &[u8]) -> String {
     digest(bytes).chars().take(DIGITS).collect()
 }
 
@@ -50,7 +50,7 @@ pub(crate) fn text(path: &Path) -> Result<String, String> {
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
-pub(super) fn beginning(path: &Path) -> io::Result<Vec<u8>> {
+pub(crate) fn beginning(path: &Path) -> io::Result<Vec<u8>> {
     let mut options = fs::OpenOptions::new();
     let file = options
         .read(true)
@@ -209,12 +209,18 @@ pub(crate) fn unit_of(pid: i32) -> Option<String> {
 
 /// The addresses of all interfaces.
 pub(crate) fn host_addresses() -> io::Result<Vec<IpAddr>> {
-    let of = |interface: nix::ifaddrs::InterfaceAddress| {
-        let storage = interface.address?;
-        let v4 = storage.as_sockaddr_in().map(|a| IpAddr::from(a.ip()));
-        v4.or_else(|| storage.as_sockaddr_in6().map(|a| IpAddr::from(a.ip())))
-    };
-    Ok(nix::ifaddrs::getifaddrs()?.filter_map(of).collect())
+    let all = nix::ifaddrs::getifaddrs()?;
+    Ok(all.filter_map(|it| ip(it.address?)).collect())
+}
+
+/// An address of an interface, with the length of its network's prefix.
+pub(crate) fn network(interface: &nix::ifaddrs::InterfaceAddress) -> Option<ipnet::IpNet> {
+    ipnet::IpNet::with_netmask(ip(interface.address?)?, ip(interface.netmask?)?).ok()
+}
+
+fn ip(storage: nix::sys::socket::SockaddrStorage) -> Option<IpAddr> {
+    let v4 = storage.as_sockaddr_in().map(|a| IpAddr::from(a.ip()));
+    v4.or_else(|| storage.as_sockaddr_in6().map(|a| IpAddr::from(a.ip())))
 }
 
 /// Whether the daemon of this node installs guards. The format of the node's data follows the feature level.
@@ -239,11 +245,31 @@ pub(crate) struct Unit(String);
 impl Unit {
     /// Returns `None` if the unit does not exist or is masked, or systemd is not running.
     pub(crate) fn of(systemctl: &Path, name: &str) -> Option<Self> {
-        let wanted = "--property=LoadState,ActiveState,FragmentPath,DropInPaths,ExecStart,MainPID,Restart,Id,ConsistsOf,Environment";
-        let unit = Self(output(
-            Command::new(systemctl).args(["show", wanted, "--", name]),
-        ));
-        (unit.property("LoadState") == "loaded").then_some(unit)
+        let wanted = "LoadState,ActiveState,FragmentPath,DropInPaths,ExecStart,MainPID,Restart,Id,ConsistsOf,Environment";
+        let mut shown = Self::all(systemctl, wanted, &[name.to_owned()].into());
+        shown.pop().filter(Self::is_loaded)
+    }
+
+    /// Returns these properties of each of the units, in their order and whether they exist or not. Returns none if systemd does not answer.
+    pub(crate) fn all(systemctl: &Path, properties: &str, names: &BTreeSet<String>) -> Vec<Self> {
+        if names.is_empty() {
+            return Vec::new();
+        }
+        let wanted = format!("--property={properties}");
+        let shown = output(
+            Command::new(systemctl)
+                .args(["show", &wanted, "--"])
+                .args(names),
+        );
+        let blocks = shown.split("\n\n").filter(|it| !it.trim().is_empty());
+        let all = Vec::from_iter(blocks.map(|it| Self(it.to_owned())));
+        Some(all)
+            .filter(|it| it.len() == names.len())
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.property("LoadState") == "loaded"
     }
 
     pub(crate) fn is_active(&self) -> bool {
@@ -267,7 +293,7 @@ impl Unit {
 
     /// Returns the unit names in a list property such as `ConsistsOf`. systemctl puts a name that contains a backslash in quotation marks and
     /// doubles the backslash; both are undone here.
-    pub(super) fn names(&self, property: &str) -> Vec<String> {
+    pub(crate) fn names(&self, property: &str) -> Vec<String> {
         let names = self.property(property).split_whitespace();
         Vec::from_iter(names.map(|name| name.trim_matches('"').replace(r"\\", r"\")))
     }
@@ -277,7 +303,7 @@ impl Unit {
     }
 
     /// A digest of its file and its drop-ins, except its guard and those in `/run`: the cluster adds one where the unit runs.
-    pub(super) fn state(&self) -> String {
+    pub(crate) fn state(&self) -> String {
         let drop_ins = self.property("DropInPaths").split_whitespace();
         let drop_ins = drop_ins.filter(|path| !path.starts_with("/run/") && !path.ends_with(GUARD));
         let files = [self.file()].into_iter().chain(drop_ins.map(PathBuf::from));
@@ -303,9 +329,21 @@ impl Unit {
         pairs.find_map(|it| it.strip_prefix(name)?.strip_prefix('='))
     }
 
-    fn property(&self, name: &str) -> &str {
-        let mut pairs = self.0.lines().filter_map(|line| line.split_once('='));
-        pairs.find(|(known, _)| *known == name).map_or("", |p| p.1)
+    pub(crate) fn property(&self, name: &str) -> &str {
+        self.values(name).next().unwrap_or_default()
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        !self.property(name).is_empty()
+    }
+
+    /// Returns each value of a property that can be given several times, such as `ExecStartPre`.
+    pub(crate) fn values<'u, 'n>(
+        &'u self,
+        name: &'n str,
+    ) -> impl Iterator<Item = &'u str> + use<'u, 'n> {
+        let lines = self.0.lines();
+        lines.filter_map(move |line| line.strip_prefix(name)?.strip_prefix('='))
     }
 }
 

@@ -21,8 +21,8 @@ use std::{
 
 /// Parts of the names of parameters that name configuration files, and programs. Other paths, such as those of logs and
 /// sockets, rightly exist only where the resource runs.
-pub(super) const FILES: [&str; 4] = ["conf", "cfg", "cert", "keyfile"];
-pub(super) const PROGRAMS: [&str; 6] = ["bin", "ctl", "httpd", "psql", "script", "command"];
+pub(crate) const FILES: [&str; 4] = ["conf", "cfg", "cert", "keyfile"];
+pub(crate) const PROGRAMS: [&str; 6] = ["bin", "ctl", "httpd", "psql", "script", "command"];
 
 /// A primitive, with its parameters on one node.
 #[derive(Clone)]
@@ -126,7 +126,7 @@ impl Need {
     }
 
     /// The database that its agent runs, if that is one for which the commands have a description.
-    pub(super) fn database(&self) -> Option<&'static dyn Database> {
+    pub(crate) fn database(&self) -> Option<&'static dyn Database> {
         database::run_by(&self.agent)
     }
 
@@ -163,7 +163,7 @@ impl Need {
         self.agent.starts_with("ocf:") && (is_listed || self.database().is_some())
     }
 
-    pub(super) fn action(&self) -> Action {
+    pub(crate) fn action(&self) -> Action {
         let (class, provider, kind) = config::agent_parts(&self.agent);
         Action {
             class: class.to_owned(),

@@ -5,7 +5,7 @@ use super::{data, in_place, routes, subject::Subject};
 use crate::{
     configuration as config,
     forecast::{Forecast, Goal},
-    inspection::learned,
+    inspection::spares,
     instances,
     order::{self, Manner, Order, Step},
     parts,
@@ -58,7 +58,7 @@ pub(super) struct Move {
     /// End earlier moves: the cluster chooses the node again.
     #[arg(long, conflicts_with_all = ["node", "for_ms"])]
     clear: bool,
-    /// Move it even if the other node lacks files that it reads.
+    /// Move it even if the other node has failed its trial, or lacks files that it reads.
     #[arg(long, conflicts_with = "clear")]
     force: bool,
     #[command(flatten)]
@@ -120,7 +120,19 @@ impl Restart {
         let step = tool("--restart", self.restarted(&document)).with("timeout", &limit);
         let step = Step::CrmResource(step.with("node", self.node.as_deref().unwrap_or_default()));
         let mut order = Order::between(&source, &document, Some(document.clone())).by(vec![step]);
-        order.forecast = order.forecast.and_then(|_| self.forecast(&document));
+        let (forecast, end) = order
+            .forecast
+            .and_then(|_| self.forecast(&document))
+            .unzip();
+        order.forecast = forecast;
+        if let Some(end) = end.flatten() {
+            let anyway = format!(
+                "After its stop, it would start on that node. To restart it anyway: crm_resource --restart --resource {}",
+                self.restarted(&document)
+            );
+            let doubts = spares::admit(&mut source, (&document, &end), &self.name, &anyway)?;
+            order.warnings.extend(doubts);
+        }
         let goal = |view: &View| subject.has_started(view);
         if let Some((document, view)) =
             order.carry_out(&mut source, &self.manner, report, &[], goal)?
@@ -163,8 +175,8 @@ impl Restart {
         servers.unwrap_or(&self.name)
     }
 
-    /// Whatever would stop with it is restarted with it.
-    fn forecast(&self, document: &Element) -> Option<Forecast> {
+    /// Whatever would stop with it is restarted with it. Also returns the state after the restart.
+    fn forecast(&self, document: &Element) -> Option<(Forecast, Option<View>)> {
         let stop = match &self.node {
             Some(node) => Step::Ban {
                 resource: self.restarted(document).to_owned(),
@@ -229,20 +241,18 @@ impl Move {
             );
             return Err(Failure::new(exit::UNSAFE, text));
         }
-        let left = learned::left_behind(&mut source, &document, end.unwrap_or(&present));
-        if !left.is_empty() && !self.force {
-            let text = format!(
-                "nothing was changed. {}\nTo have them follow the service: systole service set {} --copy PATH\n\
-                 To move it anyway: --force. To see all differences: systole compare",
-                left.join(" "),
-                self.name
-            );
-            return Err(Failure::new(exit::UNSAFE, text));
-        }
+        let next = end.unwrap_or(&present);
+        let doubts = match self.force {
+            true => spares::warnings(&mut source, &document, next),
+            false => {
+                let anyway = "To move it anyway: --force";
+                spares::admit(&mut source, (&document, next), &self.name, anyway)?
+            }
+        };
         let [before, after] = [&present, end.unwrap_or(&present)].map(Placement::of);
         let switches = crate::routes::switches(&document, &before, &after);
         order.warnings = crate::routes::obstacles(&source, &present, &switches);
-        order.warnings.extend(left);
+        order.warnings.extend(doubts);
         if let Some((document, view)) =
             order.carry_out(&mut source, &self.manner, report, &[], goal)?
         {

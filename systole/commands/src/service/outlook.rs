@@ -4,7 +4,7 @@ use crate::inspection::findings::Finding;
 use cib::{Element, schema::Problem};
 use client::{Failure, source::Source, time};
 use diagnosis::{
-    status::{self, LossCost},
+    status::{self, LossCost, Prospects},
     waiver,
 };
 use scheduler::view::View;
@@ -91,9 +91,10 @@ fn losses(source: &mut Source, document: &Element, view: &View) -> Vec<Finding> 
         let what = "Fencing is disabled: a node that hangs may still run the service when another starts it.";
         found.push(Finding::warning(what, SET_UP_FENCING));
     }
+    let prospects = Prospects::ask(source, document, now_s);
     let needed = match nodes.as_slice() {
         [only] => vec![(*only).to_owned()],
-        _ => status::votes_now(document, Some(&mut *source), now_s).needed(),
+        _ => prospects.votes().needed(),
     };
     if !needed.is_empty() {
         let what = format!(
@@ -106,7 +107,7 @@ fn losses(source: &mut Source, document: &Element, view: &View) -> Vec<Finding> 
         ));
     }
     for node in nodes {
-        let blocker = status::recovery_blocker(source, document, now_s, node);
+        let blocker = prospects.hindrance(node).map(|it| it.warning(node));
         found.extend(blocker.map(|what| Finding::warning(what, "systole fence check")));
     }
     found

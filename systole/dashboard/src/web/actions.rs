@@ -1,68 +1,79 @@
-//! What a visitor can have done to a resource. Each is a verb of `systole service`, which predicts its effect.
+//! What a visitor can have done. Each action has a command that predicts its effect.
 
-use crate::commands::Command;
+use crate::commands::{self, Command};
 use serde::{Deserialize, Serialize};
 
-/// A verb with its resource.
+/// A change of a resource or of a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Action {
-    verb: Verb,
-    resource: String,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-enum Verb {
-    Move { node: String },
-    EndMoves,
-    Restart,
-    Cleanup,
+pub(super) enum Action {
+    Move { resource: String, node: String },
+    EndMoves { resource: String },
+    Restart { resource: String },
+    Cleanup { resource: String },
+    Standby { node: String, on: bool },
 }
 
 impl Action {
-    /// Reads the parameters of a link or a form.
+    /// Reads the parameters of a link.
     pub(super) fn read(change: &str, resource: &str, node: &str) -> Option<Self> {
-        let verb = match change {
-            _ if resource.is_empty() => return None,
-            "move" if !node.is_empty() => Verb::Move {
-                node: node.to_owned(),
+        let given = |name: &str| (!name.is_empty()).then(|| name.to_owned());
+        let (resource, node) = (given(resource), given(node));
+        Some(match change {
+            "move" => Self::Move {
+                resource: resource?,
+                node: node?,
             },
-            "clear" => Verb::EndMoves,
-            "restart" => Verb::Restart,
-            "cleanup" => Verb::Cleanup,
+            "clear" => Self::EndMoves {
+                resource: resource?,
+            },
+            "restart" => Self::Restart {
+                resource: resource?,
+            },
+            "cleanup" => Self::Cleanup {
+                resource: resource?,
+            },
+            "standby" | "unstandby" => Self::Standby {
+                node: node?,
+                on: change == "standby",
+            },
             _ => return None,
-        };
-        let resource = resource.to_owned();
-        Some(Self { verb, resource })
+        })
     }
 
     pub(super) fn title(&self) -> String {
-        let resource = &self.resource;
-        match &self.verb {
-            Verb::Move { node } => format!("Move {resource} to {node}"),
-            Verb::EndMoves => format!("End the moves of {resource}"),
-            Verb::Restart => format!("Restart {resource}"),
-            Verb::Cleanup => format!("Clean up {resource}"),
+        match self {
+            Self::Move { resource, node } => format!("Move {resource} to {node}"),
+            Self::EndMoves { resource } => format!("End the moves of {resource}"),
+            Self::Restart { resource } => format!("Restart {resource}"),
+            Self::Cleanup { resource } => format!("Clean up {resource}"),
+            Self::Standby { node, on: true } => format!("Put {node} into standby"),
+            Self::Standby { node, on: false } => format!("End the standby of {node}"),
         }
     }
 
     /// The command that shows what would happen.
     pub(super) fn prediction(&self) -> Command {
-        self.with_flag("dry-run")
+        self.as_command(true)
     }
 
     /// The command that does it.
     pub(super) fn command(&self) -> Command {
-        self.with_flag("yes")
+        self.as_command(false)
     }
 
-    fn with_flag(&self, flag: &str) -> Command {
+    fn as_command(&self, only_predicts: bool) -> Command {
+        let flag = if only_predicts { "dry-run" } else { "yes" };
         let service = |verb| Command::of(&["systole", "service", verb]).flag(flag);
-        let resource = self.resource.as_str();
-        match &self.verb {
-            Verb::Move { node } => service("move").on(&[resource, node]),
-            Verb::EndMoves => service("move").flag("clear").on(&[resource]),
-            Verb::Restart => service("restart").on(&[resource]),
-            Verb::Cleanup => service("cleanup").on(&[resource]),
+        match self {
+            Self::Move { resource, node } => service("move").on(&[resource, node]),
+            Self::EndMoves { resource } => service("move").flag("clear").on(&[resource]),
+            Self::Restart { resource } => service("restart").on(&[resource]),
+            Self::Cleanup { resource } => service("cleanup").on(&[resource]),
+            Self::Standby { node, on } if only_predicts => {
+                let change = if *on { "standby" } else { "unstandby" };
+                commands::what_if(&format!("{change} {node}"))
+            }
+            Self::Standby { node, on } => commands::standby(node, *on),
         }
     }
 }
@@ -80,7 +91,12 @@ mod tests {
 
     #[test]
     fn only_whole_requests_for_the_offered_verbs_are_read() {
-        for (change, resource) in [("remove", "web"), ("cleanup", ""), ("move", "web")] {
+        for (change, resource) in [
+            ("remove", "web"),
+            ("cleanup", ""),
+            ("move", "web"),
+            ("standby", "web"),
+        ] {
             assert!(Action::read(change, resource, "").is_none(), "{change}");
         }
     }

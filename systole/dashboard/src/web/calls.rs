@@ -1,7 +1,7 @@
 //! What the process that faces visitors may ask of the privileged one, and how.
 //!
 //! Each call has a pair of sockets of its own, of which one end is sent over the channel between the processes. A call and its
-//! answers are lines of JSON. Closing the socket cancels the call, unless it is a [`Job::Act`].
+//! answers are lines of JSON. Closing the socket cancels the call, but never an action that has begun.
 
 use super::{actions::Action, listen::Visitor};
 use crate::commands::{self, Command};
@@ -41,6 +41,12 @@ pub(super) enum Call {
     LogOut(Pass),
     /// Answered with the output, as `Result<String, String>`.
     Run(Pass, Job),
+    /// Predicts an action. Answered with the output and a ticket, as `Result<(String, String), String>`.
+    Propose(Pass, Action),
+    /// Begins the action with this ticket, unless it has begun before. Answered with whether the session has such a ticket.
+    Agree(Pass, String),
+    /// Waits a moment for the action with this ticket to end. Answered with an `Option` of the action and its stage.
+    Follow(Pass, String),
     /// Answered with an `Option<String>` at once and then every few seconds: a picture in JSON if there is a new one.
     Watch(Pass),
 }
@@ -67,7 +73,7 @@ pub(super) struct User {
     pub(super) token: String,
 }
 
-/// The commands behind the pages. No other can be run, whatever the process that faces visitors sends.
+/// The commands behind the pages. Besides those of an [`Action`], no other can be run, whatever the process that faces visitors sends.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Job {
     Picture {
@@ -90,12 +96,6 @@ pub(super) enum Job {
     WhatIf {
         supposed: String,
     },
-    Standby {
-        node: String,
-        on: bool,
-    },
-    Predict(Action),
-    Act(Action),
 }
 
 impl Job {
@@ -122,9 +122,6 @@ impl Job {
             }
             Self::Why { resource, at } => commands::why(resource, at),
             Self::WhatIf { supposed } => commands::what_if(supposed),
-            Self::Standby { node, on } => commands::standby(node, *on),
-            Self::Predict(action) => action.prediction(),
-            Self::Act(action) => action.command(),
         }
     }
 }

@@ -4,8 +4,9 @@
 
 use super::{
     accounts::{Account, Attempts},
-    calls::{Call, Channel, Job, Line, LogIn, Pass, User},
+    calls::{Call, Channel, Line, LogIn, Pass, User},
     listen::Visitor,
+    proposals::{Proposal, Stage},
     sessions::{Session, Sessions},
 };
 use crate::commands::{self, Command};
@@ -38,6 +39,9 @@ const LIVE_PAGES: usize = 16;
 
 /// How often a live page is told that its node is still there, and its session is checked.
 const PULSE: Duration = Duration::from_secs(3);
+
+/// How long a visitor waits for the end of an action before its progress is shown.
+const MOMENT: Duration = Duration::from_secs(2);
 
 pub(super) struct Keeper {
     /// The daemons' configuration file, for the commands.
@@ -97,17 +101,43 @@ impl Keeper {
                 self.sessions.end(&self.session(&pass, false).await?.id);
                 line.send(&()).await
             }
-            // Never cancelled, because the command may still have to bring a service back.
-            Call::Run(pass, job @ Job::Act(_)) => {
-                let account = self.session(&pass, false).await?.account;
-                line.send(&self.act(&account, &job).await).await
-            }
             Call::Run(pass, job) => {
-                let account = self.session(&pass, false).await?.account;
+                let (account, command) = (self.session(&pass, false).await?.account, job.command());
                 tokio::select! {
-                    output = self.run(&account, &job) => line.send(&output).await,
+                    output = self.run(&account, &command) => line.send(&output).await,
                     () = line.cancelled() => Ok(()),
                 }
+            }
+            Call::Propose(pass, action) => {
+                let (session, command) = (self.session(&pass, false).await?, action.prediction());
+                let predicted = tokio::select! {
+                    output = self.run(&session.account, &command) => output,
+                    () = line.cancelled() => return None,
+                };
+                let with_ticket =
+                    |text: String| (text.clone(), session.proposals.add(action, text));
+                line.send(&predicted.map(with_ticket)).await
+            }
+            // Never cancelled, because the command may still have to bring a service back.
+            Call::Agree(pass, ticket) => {
+                let session = self.session(&pass, false).await?;
+                let proposal = session.proposals.find(&ticket);
+                let begun = proposal.as_ref().filter(|it| it.begin());
+                let sent = line.send(&proposal.is_some()).await;
+                if let Some(proposal) = begun {
+                    let end = self.act(&session.account, proposal).await;
+                    proposal.stage.send_replace(end);
+                }
+                sent
+            }
+            Call::Follow(pass, ticket) => {
+                let proposal = self.session(&pass, false).await?.proposals.find(&ticket);
+                if let Some(mut stage) = proposal.as_ref().map(|it| it.stage.subscribe()) {
+                    let ends = stage.wait_for(|it| !matches!(it, Stage::Running(_)));
+                    drop(timeout(MOMENT, ends).await);
+                }
+                let answer = proposal.map(|it| (it.action.clone(), it.stage.borrow().clone()));
+                line.send(&answer).await
             }
             Call::Watch(pass) => return self.watch(&pass, line).await,
         };
@@ -142,25 +172,61 @@ impl Keeper {
         (session.from == pass.from).then_some(session)
     }
 
-    async fn run(&self, account: &Account, job: &Job) -> Result<String, String> {
+    async fn run(&self, account: &Account, command: &Command) -> Result<String, String> {
         let _turn = self.commands.acquire().await;
-        self.output(account, job).await
+        self.output(account, command, |_| {}).await
     }
 
     /// An action that waited for its turn could begin long after its visitor has given up.
-    async fn act(&self, account: &Account, job: &Job) -> Result<String, String> {
-        let busy = |_| "Nothing was changed: too many changes are under way. Try again later.";
-        let _turn = self.actions.try_acquire().map_err(busy)?;
-        self.output(account, job).await
+    async fn act(&self, account: &Account, proposal: &Proposal) -> Stage {
+        let Ok(_turn) = self.actions.try_acquire() else {
+            let busy = "Nothing was changed: too many changes are under way. Try again later.";
+            return Stage::Ended(Err(busy.to_owned()));
+        };
+        let predicted = self
+            .output(account, &proposal.action.prediction(), |_| {})
+            .await;
+        if predicted.as_ref() != Ok(&proposal.prediction) {
+            return Stage::Outdated;
+        }
+        let tell = |progress: &str| {
+            drop(
+                proposal
+                    .stage
+                    .send_replace(Stage::Running(progress.to_owned())),
+            )
+        };
+        Stage::Ended(self.output(account, &proposal.action.command(), tell).await)
     }
 
-    async fn output(&self, account: &Account, job: &Job) -> Result<String, String> {
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let done = self.process(account, &job.command()).output().await;
-        let done = done.map_err(|error: io::Error| error.to_string())?;
+    /// `tell` gets the error output whenever it has grown. Commands say there what they are waiting for.
+    async fn output(
+        &self,
+        account: &Account,
+        command: &Command,
+        tell: impl Fn(&str),
+    ) -> Result<String, String> {
+        let mut process = self.process(account, command);
+        let child = process
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn();
+        let mut child = child.map_err(|error: io::Error| error.to_string())?;
+        let (errors, mut said) = (child.stderr.take(), String::new());
+        let listen = async {
+            let mut lines = BufReader::new(errors?).split(b'\n');
+            while let Some(line) = lines.next_segment().await.ok()? {
+                said += &format!("{}\n", String::from_utf8_lossy(&line));
+                tell(&said);
+            }
+            Some(())
+        };
+        let (done, _) = tokio::join!(child.wait_with_output(), listen);
+        let done = done.map_err(|error| error.to_string())?;
+        let printed = String::from_utf8_lossy_owned(done.stdout);
         match done.status.success() {
-            true => Ok(text(&done.stdout)),
-            false => Err(text(&done.stdout) + &text(&done.stderr)),
+            true => Ok(printed),
+            false => Err(printed + &said),
         }
     }
 
@@ -203,7 +269,7 @@ impl Keeper {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::calls::Job, *};
     use std::os::unix::net::UnixStream;
 
     #[tokio::test]
@@ -231,6 +297,7 @@ mod tests {
                 by_person: true,
             },
             Call::Run(pass(), job),
+            Call::Agree(pass(), String::new()),
             Call::Watch(pass()),
             Call::LogOut(pass()),
             log_in("x".repeat(1 << 20)),

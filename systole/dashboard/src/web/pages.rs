@@ -39,11 +39,19 @@ pub(super) struct Login<'a> {
     pub(super) refusal: &'a str,
 }
 
+/// An action that a visitor can agree to.
+#[derive(Debug)]
+pub(super) struct Offer {
+    pub(super) command: Command,
+    pub(super) ticket: String,
+}
+
+/// Why a request has led nowhere.
 #[derive(Template)]
-#[template(path = "failure.html")]
-pub(super) struct Failure {
+#[template(path = "notice.html")]
+pub(super) struct Notice<'a> {
     pub(super) frame: Frame,
-    pub(super) shown: Shown,
+    pub(super) text: &'a str,
 }
 
 #[derive(Template)]
@@ -113,26 +121,37 @@ pub(super) struct WhatIf<'a> {
     pub(super) then: Picture,
     pub(super) shown: Shown,
     /// What would make it so, if the page offers that.
-    pub(super) command: Option<Command>,
+    pub(super) offer: Option<Offer>,
     pub(super) asked: &'a Asked,
 }
 
 impl WhatIf<'_> {
-    fn is_new(&self, node: &str, resource: &Resource) -> bool {
-        !self.now.on(node).iter().any(|r| r.id == resource.id)
+    /// Says what would be new about a resource on a node.
+    fn change(&self, node: &str, resource: &Resource) -> Option<&'static str> {
+        match self
+            .now
+            .on(node)
+            .into_iter()
+            .find(|it| it.id == resource.id)
+        {
+            None => Some("comes here"),
+            Some(now) => (resource.is_primary_on(node) && !now.is_primary_on(node))
+                .then_some("is promoted here"),
+        }
     }
 
-    /// The resources that run now and would run nowhere.
-    fn stopped(&self) -> Vec<&Resource> {
-        let runs = |picture: &Picture, id: &str| {
-            picture
-                .resources
-                .iter()
-                .any(|r| r.id == id && !r.nodes.is_empty())
-        };
-        let all = self.now.resources.iter();
-        all.filter(|r| runs(&self.now, &r.id) && !runs(&self.then, &r.id))
-            .collect()
+    /// Says which resources would be out of service, or would lose their primary.
+    fn losses(&self) -> Vec<String> {
+        let losses = self.now.resources.iter().filter_map(|now| {
+            let then = self.then.resources.iter().find(|it| it.id == now.id)?;
+            let lack = match then {
+                it if it.nodes.is_empty() && !now.nodes.is_empty() => "run nowhere",
+                it if it.primaries.is_empty() && !now.primaries.is_empty() => "have no primary",
+                _ => return None,
+            };
+            Some(format!("{} would {lack}.", now.id))
+        });
+        losses.collect()
     }
 }
 
@@ -150,8 +169,7 @@ pub(super) struct Destinations<'a> {
 pub(super) struct Prediction<'a> {
     pub(super) frame: Frame,
     pub(super) shown: Shown,
-    /// What would make it so.
-    pub(super) command: Command,
+    pub(super) offer: Offer,
     pub(super) asked: &'a Asked,
 }
 
@@ -160,6 +178,7 @@ pub(super) struct Prediction<'a> {
 pub(super) struct Outcome {
     pub(super) frame: Frame,
     pub(super) shown: Shown,
+    pub(super) is_running: bool,
 }
 
 #[derive(Template)]
@@ -198,7 +217,7 @@ impl<'a> Drills<'a> {
             .iter()
             .map(|drill| (drill, Bars::of(drill)))
             .collect();
-        drills.sort_by_key(|(drill, _)| std::cmp::Reverse(drill.began()));
+        drills.sort_by_key(|(drill, _)| Reverse(drill.began.clone()));
         Self { frame, drills }
     }
 }

@@ -5,7 +5,8 @@ use super::{
     actions::Action,
     calls::{Call, Job, LogIn, Pass, User},
     listen::Visitor,
-    pages::{self, Frame, Shown},
+    pages::{self, Frame, Offer, Shown},
+    proposals::Stage,
 };
 use crate::model::{Availability, Picture, Scene, Timeline};
 use askama::Template;
@@ -24,6 +25,9 @@ use tokio::time::timeout;
 
 /// With this prefix a browser accepts the cookie only from this very host, over TLS.
 const COOKIE: &str = "__Host-systole";
+
+/// The title of a page that tells of a failure.
+const FAILURE: &str = "That did not work";
 
 /// The largest form.
 const FORM_BYTES: usize = 4_096;
@@ -51,13 +55,15 @@ pub(super) fn all(site: Arc<Site>) -> Router {
         .route("/what-if", get(what_if))
         .route("/availability", get(availability))
         .route("/drills", get(drills))
-        .route("/standby", post(standby))
         .route("/move", get(destinations))
         .route("/action", get(predict).post(act))
+        .route("/outcome", get(outcome))
         .route("/login", get(login_form).post(log_in))
         .route("/logout", post(log_out))
         .route("/style.css", file("text/css", pages::STYLE))
         .route("/live.js", file("text/javascript", pages::SCRIPT))
+        .fallback(async || unknown())
+        .method_not_allowed_fallback(async || unknown())
         .layer(DefaultBodyLimit::max(FORM_BYTES))
         .layer(middleware::from_fn_with_state(site.clone(), guard))
         .with_state(site)
@@ -70,9 +76,8 @@ async fn guard(State(site): State<Arc<Site>>, request: Request, next: Next) -> R
         true => timeout(site.limit, next.run(request))
             .await
             .unwrap_or_else(|_| {
-                let text =
-                    "No answer in time. If you asked for a change, it may still take effect.";
-                (StatusCode::GATEWAY_TIMEOUT, text).into_response()
+                let text = "This node has not answered in time. Try again, or open the page of another node.";
+                notice(StatusCode::GATEWAY_TIMEOUT, text)
             }),
         false => forged(),
     };
@@ -91,12 +96,25 @@ fn is_from_here(headers: &HeaderMap) -> bool {
     origin.is_some() && origin == get(header::HOST)
 }
 
+/// Strangers may see this page, so it names neither the cluster nor the node.
+fn notice(status: StatusCode, text: &str) -> Response {
+    let frame = Frame {
+        title: FAILURE.to_owned(),
+        cluster: "Systole".to_owned(),
+        ..Frame::default()
+    };
+    (status, page(&pages::Notice { frame, text })).into_response()
+}
+
 fn forged() -> Response {
-    (
+    notice(
         StatusCode::FORBIDDEN,
         "This request did not come from this page.",
     )
-        .into_response()
+}
+
+fn unknown() -> Response {
+    notice(StatusCode::NOT_FOUND, "There is no such page.")
 }
 
 /// The parameters of all addresses and forms; each uses some.
@@ -110,6 +128,9 @@ pub(super) struct Asked {
     pub(super) resource: String,
     pub(super) node: String,
     pub(super) change: String,
+    /// The last prediction of this change was outdated.
+    pub(super) again: bool,
+    ticket: String,
     token: String,
     user: String,
     password: String,
@@ -122,6 +143,26 @@ impl Asked {
 
     fn action(&self) -> Option<Action> {
         Action::read(&self.change, &self.resource, &self.node)
+    }
+
+    /// Leads to a page about the same action.
+    fn lead_to(&self, path: &str, more: (&str, &str)) -> Response {
+        let action = [
+            ("change", &*self.change),
+            ("resource", &self.resource),
+            ("node", &self.node),
+            more,
+        ];
+        let query = serde_urlencoded::to_string(action).unwrap_or_default();
+        Redirect::to(&format!("{path}?{query}")).into_response()
+    }
+
+    fn lead_to_new_prediction(&self) -> Response {
+        let path = match self.action() {
+            Some(Action::Standby { .. }) => "/what-if",
+            _ => "/action",
+        };
+        self.lead_to(path, ("again", "true"))
     }
 }
 
@@ -164,7 +205,7 @@ impl FromRequestParts<Arc<Site>> for Visit {
 
 fn unavailable(error: io::Error) -> Response {
     let text = format!("This node cannot answer now: {error}");
-    (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
+    notice(StatusCode::SERVICE_UNAVAILABLE, &text)
 }
 
 impl Visit {
@@ -176,13 +217,38 @@ impl Visit {
         }
     }
 
+    /// Makes a call in this session. If the session has ended, the error leads to the login.
+    async fn ask<T: DeserializeOwned>(
+        &self,
+        call: impl FnOnce(Pass) -> Call,
+    ) -> Result<T, Response> {
+        let answer = self.site.keeper.ask(&call(self.pass.clone())).await;
+        answer
+            .map_err(unavailable)?
+            .ok_or_else(|| Redirect::to("/login").into_response())
+    }
+
     /// Has a command run as this user. If it fails, the error is the page that says why.
     async fn run(&self, job: Job) -> Result<Shown, Response> {
-        let (command, call) = (job.command(), Call::Run(self.pass.clone(), job));
-        match self.site.keeper.ask(&call).await.map_err(unavailable)? {
-            Some(Ok(output)) => Ok(Shown { command, output }),
-            Some(Err(output)) => Err(self.failure(Shown { command, output })),
-            None => Err(Redirect::to("/login").into_response()),
+        let command = job.command();
+        match self.ask(|pass| Call::Run(pass, job)).await? {
+            Ok(output) => Ok(Shown { command, output }),
+            Err(output) => Err(self.failure(Shown { command, output })),
+        }
+    }
+
+    /// Has an action predicted, in the same way.
+    async fn propose(&self, action: Action) -> Result<(Shown, Offer), Response> {
+        let (command, doing) = (action.prediction(), action.command());
+        match self.ask(|pass| Call::Propose(pass, action)).await? {
+            Ok((output, ticket)) => Ok((
+                Shown { command, output },
+                Offer {
+                    command: doing,
+                    ticket,
+                },
+            )),
+            Err(output) => Err(self.failure(Shown { command, output })),
         }
     }
 
@@ -195,12 +261,12 @@ impl Visit {
     }
 
     fn failure(&self, shown: Shown) -> Response {
-        let frame = self.frame("That did not work");
-        (
-            StatusCode::UNPROCESSABLE_ENTITY,
-            page(&pages::Failure { frame, shown }),
-        )
-            .into_response()
+        let outcome = pages::Outcome {
+            frame: self.frame(FAILURE),
+            shown,
+            is_running: false,
+        };
+        (StatusCode::UNPROCESSABLE_ENTITY, page(&outcome)).into_response()
     }
 
     /// Reads a form that was made for this session.
@@ -304,12 +370,22 @@ async fn resource(visit: Visit) -> Answer {
 async fn what_if(visit: Visit) -> Answer {
     let Asked { node, change, .. } = &visit.asked;
     let supposed = format!("{change} {node}");
-    let (now, then, shown) = futures::try_join!(
+    let explained = async {
+        match visit.asked.action() {
+            Some(action @ Action::Standby { .. }) => {
+                let (shown, offer) = visit.propose(action).await?;
+                Ok((shown, Some(offer)))
+            }
+            _ => {
+                let supposed = supposed.clone();
+                Ok::<_, Response>((visit.run(Job::WhatIf { supposed }).await?, None))
+            }
+        }
+    };
+    let (now, then, (shown, offer)) = futures::try_join!(
         visit.read(picture("", "")),
         visit.read(picture("", &supposed)),
-        visit.run(Job::WhatIf {
-            supposed: supposed.clone()
-        }),
+        explained,
     )?;
     let title = match &**change {
         "standby" => format!("What if {node} went into standby?"),
@@ -322,26 +398,9 @@ async fn what_if(visit: Visit) -> Answer {
         now,
         then,
         shown,
-        command: standby_job(&visit.asked).as_ref().map(Job::command),
+        offer,
         asked: &visit.asked,
     }))
-}
-
-fn standby_job(asked: &Asked) -> Option<Job> {
-    let on = match &*asked.change {
-        _ if asked.node.is_empty() => return None,
-        "standby" => true,
-        "unstandby" => false,
-        _ => return None,
-    };
-    let node = asked.node.clone();
-    Some(Job::Standby { node, on })
-}
-
-async fn standby(visit: Visit, body: Bytes) -> Answer {
-    let job = visit.form(&body).as_ref().and_then(standby_job);
-    visit.run(job.ok_or_else(forged)?).await?;
-    Ok(Redirect::to("/").into_response())
 }
 
 async fn destinations(visit: Visit) -> Answer {
@@ -355,23 +414,62 @@ async fn destinations(visit: Visit) -> Answer {
 }
 
 async fn predict(visit: Visit) -> Answer {
-    let unknown = || (StatusCode::NOT_FOUND, "There is no such action.").into_response();
     let action = visit.asked.action().ok_or_else(unknown)?;
+    let frame = visit.frame(&format!("{}?", action.title()));
+    let (shown, offer) = visit.propose(action).await?;
     Ok(page(&pages::Prediction {
-        frame: visit.frame(&format!("{}?", action.title())),
-        command: action.command(),
-        shown: visit.run(Job::Predict(action)).await?,
+        frame,
+        shown,
+        offer,
         asked: &visit.asked,
     }))
 }
 
+/// A form that is sent again leads to the outcome of the first time.
 async fn act(visit: Visit, body: Bytes) -> Answer {
-    let action = visit.form(&body).and_then(|form| form.action());
-    let action = action.ok_or_else(forged)?;
-    Ok(page(&pages::Outcome {
-        frame: visit.frame(&format!("Done: {}", action.title())),
-        shown: visit.run(Job::Act(action)).await?,
-    }))
+    let form = visit.form(&body).ok_or_else(forged)?;
+    Ok(
+        match visit
+            .ask(|pass| Call::Agree(pass, form.ticket.clone()))
+            .await?
+        {
+            true => form.lead_to("/outcome", ("ticket", &form.ticket)),
+            false => form.lead_to_new_prediction(),
+        },
+    )
+}
+
+/// While the command runs, the browser loads this page again and again.
+async fn outcome(visit: Visit) -> Answer {
+    let ticket = visit.asked.ticket.clone();
+    let known: Option<(Action, Stage)> = visit.ask(|pass| Call::Follow(pass, ticket)).await?;
+    let (action, stage) = known.ok_or_else(unknown)?;
+    let command = action.command();
+    let shown = |title: &str, output, is_running| {
+        page(&pages::Outcome {
+            frame: visit.frame(&format!("{title}: {}", action.title())),
+            shown: Shown {
+                command: command.clone(),
+                output,
+            },
+            is_running,
+        })
+    };
+    Ok(match stage {
+        Stage::Open | Stage::Outdated => visit.asked.lead_to_new_prediction(),
+        Stage::Running(output) => {
+            ([(header::REFRESH, "1")], shown("Under way", output, true)).into_response()
+        }
+        // That command waits for nothing, and the overview shows what follows.
+        Stage::Ended(Ok(_)) if matches!(action, Action::Standby { .. }) => {
+            Redirect::to("/").into_response()
+        }
+        Stage::Ended(Ok(output)) => shown("Done", output, false),
+        Stage::Ended(Err(output)) => visit.failure(Shown {
+            command: command.clone(),
+            output,
+        }),
+    })
 }
 
 async fn availability(visit: Visit) -> Answer {

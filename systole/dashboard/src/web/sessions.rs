@@ -1,9 +1,9 @@
 //! Who is logged in. Sessions are kept in memory, on this node only.
 
-use super::{accounts::Account, listen::Visitor};
+use super::{accounts::Account, listen::Visitor, proposals::Proposals};
 use std::{
     collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 use transport::config::Web;
@@ -19,6 +19,7 @@ pub(super) struct Session {
     pub(super) token: String,
     pub(super) account: Account,
     pub(super) from: Visitor,
+    pub(super) proposals: Arc<Proposals>,
     began: Instant,
     used: Instant,
 }
@@ -56,6 +57,7 @@ impl Sessions {
             token: secret(),
             account,
             from,
+            proposals: Arc::default(),
             began: now,
             used: now,
         };
@@ -87,7 +89,7 @@ impl Sessions {
 }
 
 /// 256 bits from a generator that is fit for secrets.
-fn secret() -> String {
+pub(super) fn secret() -> String {
     format!(
         "{:032x}{:032x}",
         rand::random::<u128>(),

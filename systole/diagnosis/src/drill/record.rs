@@ -15,6 +15,74 @@ use std::{
     ops::RangeInclusive,
 };
 
+/// How the lines begin with which a drill puts its figure and its failures into the history, before its verdict.
+const MEASURED: &str = "drill measured its longest outage: ";
+const FOUND: &str = "drill found: ";
+/// The most failures of one drill that go into the history.
+const MOST_FAILURES: usize = 5;
+
+/// What every node knows of a drill that has come to a verdict.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Summary {
+    /// When it began, in milliseconds since the epoch.
+    pub began_ms: i64,
+    /// The name of the drill.
+    pub name: String,
+    /// Its fault, in words.
+    pub fault: String,
+    /// Whether every expectation held.
+    pub ok: bool,
+    /// The longest time for which a resource was down or a probe got no answer.
+    pub longest_outage_ms: i64,
+    /// The expectations that did not hold.
+    pub failures: Vec<String>,
+}
+
+impl Summary {
+    /// Returns the lines that a drill adds to the history before its verdict.
+    #[must_use]
+    pub fn lines(name: &str, longest_outage_ms: i64, failures: &[String]) -> Vec<String> {
+        // The failure of a probe quotes its command.
+        let found = failures.iter().take(MOST_FAILURES);
+        let found = found.map(|it| format!("{FOUND}{}", cib::secrets::hidden_in(it, [])));
+        found
+            .chain([format!("{MEASURED}{longest_outage_ms} ms ({name})")])
+            .collect()
+    }
+
+    /// Reads the drills from [`Story::deeds`]. A drill of an earlier release has left no figure there, and is left out.
+    pub fn all<'d>(deeds: impl Iterator<Item = (i64, &'d str)>) -> Vec<Self> {
+        let (mut all, mut open) = (Vec::new(), Self::default());
+        for (at_ms, line) in deeds {
+            let figure = line
+                .strip_prefix(MEASURED)
+                .and_then(|it| it.strip_suffix(')')?.split_once(" ms ("));
+            if let Some((ms, name)) = figure {
+                (open.name, open.longest_outage_ms) = (name.to_owned(), ms.parse().unwrap_or(0));
+            }
+            open.failures
+                .extend(line.strip_prefix(FOUND).map(str::to_owned));
+            match Deed::of_line(line) {
+                Some(Deed::Drill(Began, fault)) => {
+                    open = Self {
+                        began_ms: at_ms,
+                        fault,
+                        ..Self::default()
+                    }
+                }
+                Some(Deed::Drill(stage @ (Passed | Failed), fault))
+                    if fault == open.fault && !open.name.is_empty() =>
+                {
+                    open.ok = stage == Passed;
+                    all.push(std::mem::take(&mut open));
+                }
+                _ => {}
+            }
+        }
+        all
+    }
+}
+
 /// When drills ran, in milliseconds since the epoch, from [`Story::done`]. One that nobody saw to its end does not count: it may
 /// have died of a real failure.
 pub fn periods_of<'d>(deeds: impl Iterator<Item = (i64, &'d Deed)>) -> Vec<RangeInclusive<i64>> {
@@ -186,6 +254,36 @@ mod tests {
         let deeds = deeds.map(|(at_ms, line)| (at_ms, Deed::of_line(line).unwrap()));
         let periods = periods_of(deeds.iter().map(|(at_ms, deed)| (*at_ms, deed)));
         assert_eq!(periods, [1..=5, 80..=85]);
+    }
+
+    #[test]
+    fn the_history_has_the_figure_and_the_failures_of_a_drill() {
+        let failures = ["probe 'mysql --password=sesame': it got no answer".to_owned()];
+        let mut lines = vec!["drill began: move web".to_owned()];
+        lines.extend(Summary::lines("move", 1_250, &failures));
+        lines.extend(
+            [
+                "drill FAILED: move web",
+                "drill began: standby beta",
+                "drill passed: standby beta",
+            ]
+            .map(str::to_owned),
+        );
+        let all = Summary::all((7..).zip(lines.iter().map(String::as_str)));
+        let [drill] = &all[..] else { panic!("{all:?}") };
+        assert_eq!(
+            (
+                drill.began_ms,
+                &*drill.name,
+                drill.ok,
+                drill.longest_outage_ms
+            ),
+            (7, "move", false, 1_250)
+        );
+        assert!(
+            drill.failures[0].ends_with("it got no answer")
+                && !drill.failures[0].contains("sesame")
+        );
     }
 
     #[test]

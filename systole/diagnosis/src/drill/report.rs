@@ -87,6 +87,12 @@ impl Run {
         self
     }
 
+    /// Returns the expectations that did not hold.
+    pub fn failures(&self) -> impl Iterator<Item = &str> {
+        let all = self.further.get("broken").and_then(Value::as_array);
+        all.into_iter().flatten().filter_map(Value::as_str)
+    }
+
     /// Returns the longest time for which a resource was down or a probe got no answer.
     pub fn longest_outage_ms(&self) -> i64 {
         let outages_ms = self.downtime_per_resource_ms.values();

@@ -332,7 +332,7 @@ fn drop_implied_unmanaged<'d>(
     true
 }
 
-fn reason(why: Why, about: Option<&str>, text: &str) -> Reason {
+pub(super) fn reason(why: Why, about: Option<&str>, text: &str) -> Reason {
     Reason {
         why,
         id: None,

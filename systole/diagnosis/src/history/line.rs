@@ -196,6 +196,7 @@ fn of_operation(operation: &Operation, ended: &[String], node: &str) -> Option<L
         ("demote", _) => ("demoted", "was demoted"),
         ("migrate_to", _) => ("stopped", "migrated away"),
         ("migrate_from", _) => ("started", "migrated in"),
+        (Operation::RESTART, _) => ("started", "was restarted"),
         ("reload" | "reload-agent", _) => ("started", "reloaded its parameters"),
         // A daemon that has been restarted finds everything anew.
         ("monitor", _) | ("probe", None) if operation.last_good_ms.is_none() => return None,

@@ -235,7 +235,6 @@ impl Story {
         };
         let (mut gaps, mut unreadable) = (Vec::new(), None);
         let mut daemon = source.and_then(|source| source.live().ok());
-        // A refusal goes into the history, and a live view would be refused again and again.
         let may_know = !found
             .as_ref()
             .is_err_and(|f| f.code == exit::INSUFFICIENT_PRIVILEGE);

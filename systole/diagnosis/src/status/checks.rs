@@ -19,7 +19,7 @@ pub(super) fn silent(cib: &Element, view: &View) -> Vec<Problem> {
         let top = view.resources.get(view.top_of(at))?;
         let (name, node) = (&top.name, &node.name);
         Some(match part.agent == check::AGENT {
-            true if top.kind == Kind::Clone && !has_server(cib, part) => failing_tracker(&part.name, node, why),
+            true if top.kind == Kind::Clone && !has_server(cib, part) => failing_tracker((cib, view), part, node, why),
             true => problem(
                 format!("The check {} FAILS on {node}, where the service stays up without a restart: {why}.", part.name),
                 format!("repair the server or what it depends on; the check goes on. To try every node again: systole service cleanup {name}"),

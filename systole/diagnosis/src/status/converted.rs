@@ -12,6 +12,7 @@ use scheduler::{
     history::is_degraded,
     view::{Resource, View},
 };
+use std::collections::BTreeSet;
 
 /// How the id of the first constraint ends by which a converted service follows its checks.
 const FOLLOWS: &str = "-tracks-1";
@@ -76,17 +77,53 @@ fn unreported(cib: &Element, view: &View, part: &Resource) -> Option<Problem> {
         .iter()
         .any(|it| it.name == attribute && it.value == "0");
     (fails && !is_quiet)
-        .then(|| failing_tracker(&part.name, &node.name, &format!("{attribute} is 0")))
+        .then(|| failing_tracker((cib, view), part, &node.name, &format!("{attribute} is 0")))
 }
 
-/// Says that a check on every node fails on one.
-pub(super) fn failing_tracker(check: &str, node: &str, why: &str) -> Problem {
+/// Says that a check on every node fails on one, and which of the services that follow it are still there.
+pub(super) fn failing_tracker(
+    (cib, view): (&Element, &View),
+    check: &Resource,
+    node: &str,
+    why: &str,
+) -> Problem {
+    let is_there = |id: &&str| {
+        let parts = view.find(id).into_iter().flat_map(|at| view.primitives(at));
+        let mut nodes = parts.flat_map(|at| in_service::serves_on(view, &view.resources[at]));
+        nodes.any(|it| it.name == node)
+    };
+    let staying = Vec::from_iter(
+        followers(cib, check)
+            .unwrap_or_default()
+            .into_iter()
+            .filter(is_there),
+    );
+    let effect = match staying.as_slice() {
+        [] => "so the services that follow it avoid that node".to_owned(),
+        [only] => format!("but {only} STILL RUNS there"),
+        several => format!("but {} STILL RUN there", several.join(", ")),
+    };
     problem(
-        format!(
-            "The check {check} FAILS on {node}, so the services that follow it avoid that node: {why}."
-        ),
+        format!("The check {} FAILS on {node}, {effect}: {why}.", check.name),
         "repair the server there; the cluster does not restart it, and the check goes on",
     )
+}
+
+/// Returns the resources whose location depends on the attribute of a check.
+fn followers<'d>(cib: &'d Element, check: &Resource) -> Option<BTreeSet<&'d str>> {
+    let configuration = cib.child("configuration")?;
+    let attribute = parameter(
+        configuration.find_id(base_name(&check.id))?,
+        settings::ATTRIBUTE,
+    )?;
+    let locations = configuration
+        .child("constraints")?
+        .children_named("rsc_location");
+    let following = locations.filter(|it| {
+        it.descendants()
+            .any(|it| it.attr("attribute") == Some(attribute))
+    });
+    Some(following.filter_map(|it| it.attr("rsc")).collect())
 }
 
 /// Names the services whose addresses are not taken as keepalived takes them.

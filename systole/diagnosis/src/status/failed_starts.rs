@@ -1,16 +1,15 @@
 //! Starts that have failed and were not made good. The cluster forgets them when they expire, but the flight recorder does not.
 
-use super::problems::{Problem, is_device, problem};
-use crate::{checks, history, moves};
-use cib::{
-    Element,
-    agents::{Agent, Capability},
+use super::{
+    problems::{Problem, is_device, problem},
+    prospects::Bar,
 };
+use crate::{checks, history, moves};
+use cib::agents::{Agent, Capability};
 use client::daemon::Daemon;
 use protocol::record::RecordKind;
 use recorder::{Deed, Occurrence, What, says_deleted, search::Query};
 use scheduler::{base_name, view::View};
-use std::borrow::Cow;
 
 /// What the line of every failed operation in the record contains.
 const FAILED: &str = r#""failure":{"#;
@@ -109,7 +108,7 @@ fn open(events: &[Occurrence]) -> Vec<FailedStart> {
 
 impl FailedStart {
     /// `None` stands for all resources, or all nodes.
-    fn is_among(&self, resource: Option<&str>, node: Option<&str>) -> bool {
+    pub(super) fn is_among(&self, resource: Option<&str>, node: Option<&str>) -> bool {
         resource.is_none_or(|id| id == self.resource || id == base_name(&self.resource))
             && node.is_none_or(|node| node == self.node)
     }
@@ -141,6 +140,16 @@ impl FailedStart {
         parts.any(|it| it.name == self.resource && checks::keeps_failing(view, it))
     }
 
+    /// No forecast counts on the node for this resource.
+    pub(super) fn bar(&self) -> Bar {
+        let reason = transport::log::one_line(&self.reason, usize::MAX);
+        Bar {
+            resource: self.resource.clone(),
+            node: self.node.clone(),
+            cause: format!("its last start there has failed ({reason})"),
+        }
+    }
+
     pub(super) fn problem(&self) -> Problem {
         let Self { resource, node, .. } = self;
         problem(
@@ -161,21 +170,6 @@ impl FailedStart {
 pub(super) fn forgotten(mut starts: Vec<FailedStart>, view: &View) -> Vec<FailedStart> {
     starts.retain(|start| start.is_forgotten(view));
     starts
-}
-
-/// The document in which no resource may run where one of these starts has failed.
-pub(super) fn barred<'d>(cib: &'d Element, starts: &[FailedStart]) -> Cow<'d, Element> {
-    let mut cib = Cow::Borrowed(cib);
-    for (number, start) in starts.iter().enumerate() {
-        let ban = Element::new("rsc_location")
-            .with_attr("id", format!("systole-failed-start-{number}"))
-            .with_attr("rsc", &start.resource)
-            .with_attr("node", &start.node)
-            .with_attr("score", "-INFINITY");
-        let configuration = cib.to_mut().child_or_insert("configuration");
-        configuration.child_or_insert("constraints").push(ban);
-    }
-    cib
 }
 
 #[cfg(test)]

@@ -4,9 +4,10 @@ use crate::status::{
     background::{self, Background},
     device_times,
     devices::{self, Checked},
-    failed_starts, fence_faults, loss, pauses,
+    fence_faults, loss, pauses,
     pending::{self, Pending},
     problems::{self, Problem, problem},
+    prospects::{Hindrance, Prospects},
     settled_state::{self, Limit},
     watchdogs,
 };
@@ -578,27 +579,14 @@ pub fn loss_costs(source: &mut Source, node: &str) -> Result<Vec<loss::LossCost>
     if !live.quorate {
         return Ok(of_cluster(vec!["there is already no quorum".to_owned()]));
     }
-    if pauses::covers(&live.pauses, node) {
-        let mut lines: Vec<String> = live.pauses.iter().map(pauses::line).collect();
-        lines.push("first: systole fence enable".to_owned());
-        return Ok(of_cluster(lines));
+    let prospects = Prospects::ask(source, &cib, time::now_s());
+    if let Some(Hindrance::Pause(lines)) = prospects.hindrance(node) {
+        let advice =
+            pauses::covers(&live.pauses, node).then(|| "first: systole fence enable".to_owned());
+        return Ok(of_cluster(lines.iter().cloned().chain(advice).collect()));
     }
-    let mut fencing = Fencing::of(&view);
-    fencing.ask(&view, source);
-    fencing.settle(&view);
-    if !fencing.can(node) && !fencing.resting.is_empty() {
-        let lines = fencing.resting.iter().map(pauses::resting_line);
-        return Ok(of_cluster(lines.collect()));
-    }
-    let can_fence = |node: &str| fencing.can(node);
-    let rules = super::lost_voters::rules(source);
-    let votes = super::votes(&view, Some(&live), &fencing, rules);
-    let failed = match source.is_partial() {
-        true => Vec::new(),
-        false => failed_starts::forgotten(failed_starts::read(source.live()?), &view),
-    };
     let means = (Limit::new(time::now_s()), &mut Memory::default());
-    let loss = loss::find(&cib, &view, true, &votes, &can_fence, &failed, means);
+    let loss = loss::find(&cib, &view, true, &prospects, means);
     Ok(loss.map_or_else(Vec::new, |loss| loss.costs(node)))
 }
 

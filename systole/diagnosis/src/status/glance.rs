@@ -1,27 +1,33 @@
 //! The report of `systole status` as the picture that `systole watch` and the web page draw.
 
 use super::{
-    Answer, Asked, FailedStart, Fencing, Limit, NodeState, ResourceState, failed_starts, network,
-    node_state, resources, settled_state,
+    Answer, Asked, Fencing, NodeState, Prospects, Recorded, ResourceState, background,
+    feature_level, network, node_state, prospects, resources, unsafe_settings,
 };
 use crate::checks;
 use crate::view::in_service;
-use crate::waiting::Waits;
+use crate::{trials::Trials, waiting::Waits, what_if::Edit};
 use cib::Element;
-use client::source::Source;
+use client::{Failure, source::Source};
 use dashboard::model::{Node, Picture, Problem, Progress, Resource, Tone};
 use protocol::view::NodeView;
 use scheduler::{
     Reading,
-    view::{Kind, ResourceIndex, View},
+    view::{Kind, ResourceIndex, Role, View},
 };
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 /// How long the answers of the fence devices are used again. Some devices take few sessions.
 const FENCING_EVERY: Duration = Duration::from_secs(60);
 
-/// How long the failed starts are used again. Finding them takes a search of the whole record.
-const STARTS_EVERY: Duration = Duration::from_secs(10);
+/// How long what the history says is used again. Finding the failed starts takes a search of the whole record.
+const RECORDED_EVERY: Duration = Duration::from_secs(10);
+
+/// How long the nodes' trials are used again.
+const TRIALS_EVERY: Duration = Duration::from_secs(30);
 
 /// Looks at a running cluster again and again.
 #[derive(Debug, Default)]
@@ -30,8 +36,10 @@ pub struct Watcher {
     fencing: Option<(Fencing, Instant, String)>,
     /// The links on which the port of the fencing daemon did not answer then.
     blocked: Vec<network::Link>,
-    /// The failed starts in the record, and when it was searched.
-    failed_starts: Option<(Vec<FailedStart>, Instant)>,
+    /// What the history says, and when it was read.
+    recorded: Option<(Recorded, Instant)>,
+    /// The last fresh trials, and when they were asked for.
+    trials: Option<(Option<Trials>, Instant)>,
     before: Option<NodeView>,
 }
 
@@ -60,24 +68,34 @@ impl Watcher {
             }
             (fencing, Instant::now(), live.digest.clone())
         });
-        self.failed_starts
-            .take_if(|(_, at)| at.elapsed() > STARTS_EVERY);
-        let (failed_starts, _) = self.failed_starts.get_or_insert_with(|| {
-            let is_limited = source.is_partial();
-            let daemon = source.live().ok().filter(|_| !is_limited);
+        let (view, is_limited) = (
+            Arc::new(View::of(document, now_s)),
+            super::limited::applies(source, Some(&live)),
+        );
+        self.trials.take_if(|(_, at)| at.elapsed() > TRIALS_EVERY);
+        let (trials, _) = self.trials.get_or_insert_with(|| {
+            let trying = prospects::try_afresh(view.clone(), is_limited);
             (
-                daemon.map_or_else(Vec::new, failed_starts::read),
+                trying.wait(Instant::now() + background::BRIEFLY).flatten(),
                 Instant::now(),
             )
         });
+        self.recorded
+            .take_if(|(_, at)| at.elapsed() > RECORDED_EVERY);
+        let (recorded, _) = self
+            .recorded
+            .get_or_insert_with(|| (Recorded::read(&view, is_limited), Instant::now()));
         let asked = Asked {
-            failed_starts: failed_starts.clone(),
+            recorded: recorded.clone(),
+            trials: Trials::latest(source, trials.clone()),
+            low_level: feature_level::too_low(&live, feature_level::is_held(document, now_s)),
+            unsafe_settings: unsafe_settings::problems(source, (document, &view), now_s),
             fencing: Some(Fencing {
                 last: None,
                 left_off: super::devices::left_off(source, &live),
                 ..fencing.clone()
             }),
-            is_limited: super::limited::applies(source, Some(&live)),
+            is_limited,
             links: self.blocked.clone(),
             down_links: network::reported_down_links(source),
             rules: super::lost_voters::rules(source),
@@ -94,25 +112,38 @@ pub fn then(document: &Element, live: NodeView, at_s: i64) -> Picture {
     of(document, Asked::of_view(live), at_s)
 }
 
-/// The nodes and resources once the cluster has done all that a document calls for. `None` if that takes too long to find.
-pub fn settled(document: &Element, now_s: i64) -> Option<Picture> {
-    let view = settled_state::of(document, &|_| true, Limit::new(now_s))?;
+/// The nodes and resources at rest after a change as `explain --if` takes it. `None` if that takes too long to find.
+///
+/// # Errors
+/// The text is no change, or the document does not contain what it names.
+pub fn after(
+    source: &mut Source,
+    document: &Element,
+    change: &str,
+    now_s: i64,
+) -> Result<Option<Picture>, Failure> {
+    let prospects = Prospects::for_changes(Some(source), document, &[Edit::parse(change)?], now_s);
+    let view = prospects.after(document, change, now_s, crate::settled_state::LIMIT)?;
+    Ok(view.map(|view| settled(document, &view, now_s)))
+}
+
+fn settled(document: &Element, view: &View, now_s: i64) -> Picture {
     let nodes = view.nodes.iter().map(|n| NodeState {
         name: n.name.clone(),
         state: node_state(n),
         kind: None,
     });
-    Some(Picture {
+    Picture {
         nodes: nodes.map(|state| node(&state, "")).collect(),
         resources: rows(
             document,
-            &view,
-            &resources(&view, &[], &Waits::default(), &Default::default(), now_s),
+            view,
+            &resources(view, &[], &Waits::default(), &Default::default(), now_s),
             false,
             now_s,
         ),
         ..Picture::default()
-    })
+    }
 }
 
 fn of(document: &Element, asked: Asked, now_s: i64) -> Picture {
@@ -129,10 +160,10 @@ fn of(document: &Element, asked: Asked, now_s: i64) -> Picture {
         .map(|state| node(state, ", a witness"));
     let mut summary = answer.summary();
     summary.retain(|line| *line != answer.nodes_line());
-    let problems = answer.problems.iter().map(|problem| Problem {
+    let shown = |problem: &super::Problem| Problem {
         what: problem.what.clone(),
         next: problem.next.clone(),
-    });
+    };
     Picture {
         node: answer.cluster.node.clone().unwrap_or_default(),
         summary,
@@ -144,7 +175,8 @@ fn of(document: &Element, asked: Asked, now_s: i64) -> Picture {
             answer.is_partial(),
             now_s,
         ),
-        problems: problems.collect(),
+        problems: answer.problems.iter().map(shown).collect(),
+        notes: answer.notes.iter().map(shown).collect(),
         ..Picture::default()
     }
 }
@@ -198,6 +230,10 @@ fn rows(
         let nodes = parts
             .clone()
             .flat_map(|part| in_service::serves_on(view, part));
+        let primaries = parts
+            .clone()
+            .filter(|part| in_service::role_of(part) == Role::Promoted);
+        let primaries = primaries.flat_map(|part| in_service::serves_on(view, part));
         let progress = parts
             .filter(|part| part.pending_on.is_some())
             .find_map(|part| {
@@ -221,6 +257,7 @@ fn rows(
                 }),
             tone: tone(state),
             nodes: nodes.map(|node| node.name.clone()).collect(),
+            primaries: primaries.map(|node| node.name.clone()).collect(),
             progress,
         });
     }

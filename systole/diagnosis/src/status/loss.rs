@@ -2,10 +2,9 @@
 
 use crate::{
     status::{
-        failed_starts::{self, FailedStart},
         problems::{Problem, is_device, problem},
+        prospects::Prospects,
         settled_state::{self, Detail, Limit},
-        votes::Votes,
     },
     view::in_service,
 };
@@ -34,6 +33,9 @@ pub(super) struct Loss {
     pub(super) away: Vec<String>,
     /// Nodes whose loss leaves the rest without quorum, because the others do not all hear each other.
     pub(super) bridges: Vec<String>,
+    /// Nodes whose loss leaves a half without quorum, because their fencing is paused.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) paused: Vec<String>,
     /// Fencing is disabled: the resources of a lost node start elsewhere only once they must have stopped there.
     pub(super) waits: bool,
     /// Nothing but fence devices is running.
@@ -45,9 +47,9 @@ pub(super) struct Loss {
     pub(super) unprobed: Vec<String>,
     /// For each node the resources that would not survive its loss.
     pub(super) victims: Vec<Victims>,
-    /// It reckons with failed starts that the scheduler has forgotten.
+    /// It reckons with starts that would fail, of which the scheduler knows nothing.
     #[serde(skip)]
-    pub(super) has_failed_starts: bool,
+    pub(super) has_failing_starts: bool,
 }
 
 /// What does not survive the loss of one node.
@@ -80,20 +82,18 @@ impl LossCost {
     }
 }
 
-/// Checks the loss of each online node. Returns `None` if there is nothing to lose, or no quorum now. No node is counted on for
-/// a resource that has `failed` to start there.
+/// Checks the loss of each online node. Returns `None` if there is nothing to lose, or no quorum now.
 pub(super) fn find(
     cib: &Element,
     view: &View,
     quorum: bool,
-    votes: &Votes,
-    can_fence: &impl Fn(&str) -> bool,
-    failed: &[FailedStart],
+    prospects: &Prospects,
     (limit, memory): (Limit, &mut Memory),
 ) -> Option<Loss> {
     if view.resources.is_empty() || !quorum || view.summary.options.stop_all {
         return None;
     }
+    let (votes, can_fence) = (prospects.votes(), &|node: &str| prospects.can_fence(node));
     let there: Vec<&Node> = view.nodes.iter().filter(|n| is_member(n)).collect();
     if votes.are_all_needed() {
         return Some(Loss {
@@ -116,7 +116,7 @@ pub(super) fn find(
         nothing_runs: !view.resources.iter().any(serves),
         idle: idle(view, &now),
         waits: !view.summary.options.fencing,
-        has_failed_starts: !failed.is_empty(),
+        has_failing_starts: prospects.has_bars(),
         ..Loss::default()
     };
     // The last remaining node has no other to fence.
@@ -126,7 +126,7 @@ pub(super) fn find(
             needed.remove(&device.name);
         }
     }
-    let cib = failed_starts::barred(cib, failed);
+    let cib = prospects.barred(cib);
     let remotes = view.nodes.iter();
     let remotes = remotes.filter(|n| n.kind != NodeKind::Member && n.online);
     for node in there.into_iter().chain(remotes) {
@@ -135,7 +135,10 @@ pub(super) fn find(
             continue;
         }
         if is_member(node) && !votes.can_lose(&node.name) {
-            loss.bridges.push(node.name.clone());
+            match votes.is_needed_for_pause(&node.name) {
+                true => loss.paused.push(node.name.clone()),
+                false => loss.bridges.push(node.name.clone()),
+            }
             loss.asked.push(node.name.clone());
             continue;
         }
@@ -146,10 +149,8 @@ pub(super) fn find(
             break;
         };
         loss.asked.push(node.name.clone());
-        let can_be_fenced =
-            node.kind == NodeKind::Guest || can_fence(&node.name) || !view.summary.options.fencing;
         let after = running_in(&after, limit.now_s(), memory);
-        let victims = Victims::of(&node.name, can_be_fenced, &needed, &after);
+        let victims = Victims::of(&node.name, can_fence(&node.name), &needed, &after);
         loss.victims.extend(victims);
     }
     Some(loss)
@@ -207,8 +208,11 @@ impl Loss {
             Self {
                 nothing_runs: true, ..
             } => "nothing to lose, no services are running".to_owned(),
-            Self { victims, .. } if !victims.is_empty() => {
-                let names: Vec<&str> = victims.iter().map(|v| v.node.as_str()).collect();
+            Self {
+                victims, paused, ..
+            } if !victims.is_empty() || !paused.is_empty() => {
+                let names = victims.iter().map(|it| &it.node).chain(paused);
+                let names = Vec::from_iter(names.map(String::as_str));
                 format!("NOT everything survives the loss of {}", names.join(", "))
             }
             Self { unprobed, .. } if !unprobed.is_empty() => {
@@ -234,7 +238,8 @@ impl Loss {
 
     /// What the loss of this node would cost: quorum, or the resources that would not run anywhere.
     pub(super) fn costs(&self, node: &str) -> Vec<LossCost> {
-        if self.without_quorum || self.bridges.iter().any(|bridge| bridge == node) {
+        let mut needed = self.bridges.iter().chain(&self.paused);
+        if self.without_quorum || needed.any(|it| it == node) {
             let text = format!("without {node} the rest would have no quorum");
             return vec![LossCost::of_cluster(text)];
         }
@@ -278,8 +283,17 @@ impl Loss {
         }
         let (fenceable, waiting): (Vec<_>, Vec<_>) =
             self.victims.iter().partition(|v| v.can_be_fenced);
-        let note = |victims: &Victims| victims.note(self.has_failed_starts);
+        let note = |victims: &Victims| victims.note(self.has_failing_starts);
         let mut notes: Vec<Problem> = fenceable.into_iter().map(note).collect();
+        notes.extend(self.paused.iter().map(|node| {
+            problem(
+                format!(
+                    "If {node} is lost while its fencing is paused, the rest has no quorum. It takes nothing over, and commits that \
+                     need a copy on {node} wait."
+                ),
+                format!("to end the pause: systole fence enable --node {node}"),
+            )
+        }));
         if is_told {
             return notes;
         }
@@ -326,7 +340,7 @@ impl Victims {
         is_hit.then_some(victims)
     }
 
-    fn note(&self, has_failed_starts: bool) -> Problem {
+    fn note(&self, has_failing_starts: bool) -> Problem {
         let Self {
             node,
             resources,
@@ -344,8 +358,8 @@ impl Victims {
         };
         let first = resources.iter().chain(demoted).next();
         let first = first.map_or("", String::as_str);
-        let advice = match has_failed_starts {
-            true => "mend the failed starts above; for other reasons",
+        let advice = match has_failing_starts {
+            true => "mend the problems above; for other reasons",
             false => "see why",
         };
         problem(

@@ -7,7 +7,7 @@ use protocol::record::Record;
 use scheduler::view::View;
 use transport::corosync::Files;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Recorded {
     /// Configuration changes made before something failed.
     pub(super) revisions: Vec<Record>,

@@ -987,7 +987,10 @@ fn a_rolling_maintenance_ends_its_own_standby() {
 fn a_node_on_which_a_start_has_failed_is_no_spare() {
     let shown = |text: &str, nodes: &[&str]| {
         let asked = Asked {
-            failed_starts: failed_starts::tests::on(nodes),
+            recorded: Recorded {
+                failed_starts: failed_starts::tests::on(nodes),
+                ..Recorded::default()
+            },
             ..Asked::default()
         };
         let (answer, _) = Answer::at(&Element::parse(text).unwrap(), asked, 0);
@@ -1006,7 +1009,7 @@ fn a_node_on_which_a_start_has_failed_is_no_spare() {
 
         Good to know:
         1. If alpha is lost, web will not run anywhere.
-           -> mend the failed starts above; for other reasons: systole explain web --if 'node-fail alpha'"#]]
+           -> mend the problems above; for other reasons: systole explain web --if 'node-fail alpha'"#]]
     .assert_eq(&shown(&web_on_alpha(), &["beta", "gamma"]));
     let one = shown(&web_on_alpha(), &["beta"]);
     assert!(one.contains("any one node can be lost") && one.contains("failed to start on beta"));

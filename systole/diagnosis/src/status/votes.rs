@@ -23,6 +23,8 @@ pub struct Votes {
     cuts: Vec<Cut>,
     /// The members that are away without a vote, but keep two voters from being a pair.
     voteless: Vec<String>,
+    /// The nodes whose own fencing is paused. A half that loses one of them cannot go on.
+    paused: BTreeSet<String>,
 }
 
 /// The votes of remaining nodes that have no quorum.
@@ -58,6 +60,10 @@ impl Votes {
             electorate,
             cuts,
             voteless,
+            paused: live.map_or_default(|it| {
+                let nodes = it.pauses.iter().filter_map(|pause| pause.node.as_ref());
+                nodes.map(ToString::to_string).collect()
+            }),
         }
     }
 
@@ -69,7 +75,7 @@ impl Votes {
 
     /// The node fails. Its vote still counts.
     pub(crate) fn fails(&mut self, node: &str) {
-        self.electorate = self.electorate.without([node], Absence::Failure);
+        self.electorate = self.after_failure([node]);
     }
 
     /// The node is shut down cleanly, or is known to be down.
@@ -83,8 +89,21 @@ impl Votes {
         self.electorate.here.insert(node.to_owned());
     }
 
+    fn after_failure<'n>(&self, lost: impl IntoIterator<Item = &'n str>) -> Electorate {
+        let mut rest = self.electorate.without(lost, Absence::Failure);
+        let mut failed = rest.away.difference(&self.electorate.away);
+        rest.can_fence &= !failed.any(|node| self.paused.contains(node));
+        rest
+    }
+
     fn survive<'n>(&self, lost: impl IntoIterator<Item = &'n str>) -> bool {
-        self.electorate.without(lost, Absence::Failure).outcome() == Outcome::GoOn
+        self.after_failure(lost).outcome() == Outcome::GoOn
+    }
+
+    /// Whether the others would keep the quorum without this node, if only its fencing were not paused.
+    pub(super) fn is_needed_for_pause(&self, node: &str) -> bool {
+        let fenced = self.electorate.without([node], Absence::Failure);
+        !self.can_lose(node) && fenced.outcome() == Outcome::GoOn
     }
 
     /// Says in one line which losses leave a quorum.
@@ -225,6 +244,18 @@ mod tests {
         votes.electorate.here = ["alpha", "beta", "gamma"].map(str::to_owned).into();
         votes.electorate.can_fence = true;
         votes
+    }
+
+    #[test]
+    fn a_pair_cannot_lose_the_node_whose_fencing_is_paused() {
+        let mut pair = three();
+        pair.electorate.here.remove("gamma");
+        pair.paused.insert("beta".to_owned());
+        assert_eq!(pair.needed(), ["beta"]);
+        assert!(pair.is_needed_for_pause("beta"));
+        let mut trio = three();
+        trio.paused = pair.paused;
+        assert_eq!(trio.needed(), [""; 0]);
     }
 
     /// Each step is a node name after `-` (it fails) or `<` (it leaves cleanly).

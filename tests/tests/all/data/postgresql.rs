@@ -13,6 +13,7 @@ mod restarts;
 mod short_copies;
 mod sickness;
 mod site_upgrade;
+mod trials;
 mod tunnel;
 
 use super::{ADDRESS, Site, WAIT};

@@ -63,6 +63,28 @@ impl Visitor<'_> {
         self.curl(path, &format!("-H 'Origin: {}' -d '{form}'", self.url))
     }
 
+    /// Opens a prediction, and returns the form that agrees to it.
+    fn offer(&self, path: &str, change: &str) -> String {
+        let page = self.curl(&format!("{path}?{change}"), "");
+        let (_, rest) = page
+            .split_once(r#"name="ticket" value=""#)
+            .unwrap_or_else(|| panic!("{page}"));
+        format!("{change}&ticket={}&{}", &rest[..64], self.token())
+    }
+
+    /// Sends such a form, and returns the page to which it leads in the end.
+    fn agree(&self, form: &str) -> String {
+        let (options, mut page) = (
+            format!("-L -H 'Origin: {}' -d '{form}'", self.url),
+            String::new(),
+        );
+        eventually("the action ends", || {
+            page = self.curl("/action", &options);
+            !page.contains("Under way: ")
+        });
+        page
+    }
+
     fn log_in(&self, password: &str) -> String {
         self.post("/login", &format!("user={}&password={password}", self.name))
     }
@@ -131,16 +153,18 @@ fn only_members_get_in_and_their_lists_apply() {
         &ann.curl(&format!("/what-if?{standby}"), ""),
         "crm_standby --node=gamma --update=on",
     );
-    assert_has(&ann.post("/standby", standby), "403 Forbidden");
+    assert_has(&ann.post("/action", standby), "403 Forbidden");
+    let form = ann.offer("/what-if", standby);
     assert_has(
-        &ann.post("/standby", &format!("{standby}&{}", bob.token())),
+        &ann.post("/action", &form.replace(&ann.token(), &bob.token())),
         "403 Forbidden",
     );
-    assert!(!lab.on("beta", "crm_mon -1").contains("standby"));
     assert_has(
-        &ann.post("/standby", &format!("{standby}&{}", ann.token())),
-        "303 See Other",
+        &bob.agree(&form.replace(&ann.token(), &bob.token())),
+        "Nothing was done",
     );
+    assert!(!lab.on("beta", "crm_mon -1").contains("standby"));
+    assert_has(&ann.agree(&form), "End the standby of gamma");
     assert_has(
         &lab.on("alpha", "systole history"),
         "ann changed the configuration with crm_standby on alpha: gamma: standby on",
@@ -164,16 +188,15 @@ fn only_members_get_in_and_their_lists_apply() {
         assert!(!bob.curl(path, "").contains("192.0.2.100"), "{path}");
     }
     assert_has(&bob.curl("/?at=now", ""), "subject to access control lists");
-    assert_has(
-        &bob.post(
-            "/standby",
-            &format!("change=standby&node=beta&{}", bob.token()),
-        ),
-        "access control lists",
-    );
-
-    let restart = format!("change=restart&resource=site&{}", bob.token());
-    assert_has(&bob.post("/action", &restart), "access control lists");
+    assert!(!lab.on("alpha", "systole history").contains("REFUSED"));
+    for (path, change) in [
+        ("/what-if", "change=standby&node=beta"),
+        ("/action", "change=restart&resource=site"),
+    ] {
+        let refusal = bob.agree(&bob.offer(path, change));
+        assert_has(&refusal, "422 Unprocessable");
+        assert_has(&refusal, "access control lists");
+    }
 
     lab.on(
         "alpha",
@@ -213,7 +236,7 @@ fn a_service_is_moved_restarted_and_cleaned_up_after_a_prediction() {
         &format!("Move to {to}"),
     );
     let predict = |form: &str| ann.curl(&format!("/action?{form}"), "");
-    let act = |form: &str| ann.post("/action", &format!("{form}&{}", ann.token()));
+    let act = |change: &str| ann.agree(&ann.offer("/action", change));
 
     let moving = format!("change=move&resource=site&node={to}");
     assert_has(&predict(&moving), "The cluster will:");
@@ -250,11 +273,17 @@ fn a_service_is_moved_restarted_and_cleaned_up_after_a_prediction() {
             .matches("web started on")
             .count()
     };
-    let (before, form) = (restarts(), format!("{restart}&{}", ann.token()));
+    let (before, form) = (restarts(), ann.offer("/action", restart));
     let leave =
         format!("curl -ks -m 1 -b /tmp/ann.jar -H 'Origin: {url}' -d '{form}' {url}/action");
     lab.lab.sh("guest1", &leave);
     eventually("the site is started again", || restarts() > before);
+    assert_has(&ann.agree(&form), "site was restarted");
+    assert_eq!(
+        restarts(),
+        before + 1,
+        "a form that is sent again does nothing"
+    );
 }
 
 #[test]
@@ -295,6 +324,57 @@ fn one_fault_has_one_remedy_in_the_status_and_on_the_page() {
         ann.curl("/", "").contains("Nothing is wrong")
     });
     assert!(lab.places().contains_key("proxy"));
+}
+
+#[test]
+#[ignore = "needs a lab"]
+fn every_forecast_knows_that_a_node_would_not_be_fenced() {
+    let Some(lab) = lab_with_haclient("one forecast") else {
+        return;
+    };
+    let url = serve(&lab, "alpha");
+    let ann = Visitor {
+        lab: &lab,
+        url: &url,
+        name: "ann",
+    };
+    ann.log_in("sesame");
+    let node = lab.server();
+    let forecasts = || {
+        let explain = format!("systole explain --if 'node-fail {node}'");
+        let page = ann.curl(&format!("/what-if?change=node-fail&node={node}"), "");
+        lab.run(&format!("systole status; {explain}; {explain} web")) + &page
+    };
+    assert_has(&forecasts(), "web (comes here)");
+    for (hindrance, cause) in [
+        (
+            "systole fence disable --for 2h --reason work",
+            format!("the fencing of {node} is paused"),
+        ),
+        (
+            "systole fence enable && crm_resource -r fence-lab --meta -p target-role -v Stopped",
+            format!("no working fence device covers {node}"),
+        ),
+    ] {
+        lab.run(hindrance);
+        lab.rest();
+        let told = forecasts();
+        assert_has(
+            &told,
+            &format!("NOT everything survives the loss of {node}"),
+        );
+        assert_has(
+            &told,
+            &format!(
+                "web was on {node} and may still run there; it cannot start elsewhere yet: {cause}."
+            ),
+        );
+        assert_has(&told, "web would run nowhere.");
+        assert!(
+            !told.contains("Every resource would") && !told.contains("comes here"),
+            "{told}"
+        );
+    }
 }
 
 #[test]
@@ -354,9 +434,10 @@ fn requests_are_read_without_rights() {
     });
 }
 
-/// Puts `browser.mjs` and its modules where the guest finds them. npm refuses a Node.js that is too old.
+/// Puts the browser's scripts and their modules where the guest finds them. npm refuses a Node.js that is too old.
 fn install_browser_test(lab: &Lab) {
     lab.lab.share("browser.mjs", include_str!("browser.mjs"));
+    lab.lab.share("faults.mjs", include_str!("faults.mjs"));
     lab.lab.share("package.json", include_str!("package.json"));
     lab.lab
         .share("package-lock.json", include_str!("package-lock.json"));
@@ -367,12 +448,11 @@ fn install_browser_test(lab: &Lab) {
     assert_eq!(ended.code, Some(0), "{}", ended.text);
 }
 
-/// Runs `browser.mjs` on the guest, and keeps its pictures in cargo's folder for tests.
-fn browse(lab: &Lab, node: &str, url: &str, victim: &str) -> Ended {
+/// Runs a script with its arguments on the guest, and keeps its pictures in cargo's folder for tests.
+fn browse(lab: &Lab, node: &str, script: &[&str]) -> Ended {
     let mut command = Command::new(lab.lab.program());
     command.args(["lab", "exec", "--dir"]).arg(lab.lab.dir());
-    command.args(["guest1", node, "/run/lab/browser.mjs"]);
-    command.args([url, victim, "/run/node/pictures"]);
+    command.args(["guest1", node]).args(script);
     let ended = run(&mut command, Duration::from_secs(300));
     let kept = Path::new(env!("CARGO_TARGET_TMPDIR")).join("pictures");
     fs::create_dir_all(&kept).unwrap();
@@ -383,19 +463,52 @@ fn browse(lab: &Lab, node: &str, url: &str, victim: &str) -> Ended {
     ended
 }
 
-#[test]
-#[ignore = "slow: needs a lab, Chromium and Node.js"]
-fn every_view_in_a_browser() {
+/// Returns a lab in which the guest can run the browser's scripts, and the path of Node.js.
+fn lab_with_browser(test: &str) -> Option<(Lab, String)> {
     let mut programs = Command::new("sh");
     programs.args(["-c", "command -v node && command -v chromium >/dev/null"]);
     let node_js = run(&mut programs, Duration::from_secs(10));
     if node_js.code != Some(0) {
-        return println!("skipped: a browser: Node.js or Chromium is not installed");
+        println!("skipped: {test}: Node.js or Chromium is not installed");
+        return None;
     }
-    let Some(lab) = lab_with_haclient("a browser") else {
+    let lab = lab_with_haclient(test)?;
+    install_browser_test(&lab);
+    Some((lab, node_js.text.trim().to_owned()))
+}
+
+/// The script writes a command into the file `order`, and finds its output in `answer`.
+#[test]
+#[ignore = "slow: needs a lab, Chromium and Node.js"]
+fn in_a_browser_an_action_happens_once_and_the_page_says_what_the_terminal_says() {
+    let Some((lab, node_js)) = lab_with_browser("the page's actions in a browser") else {
         return;
     };
-    install_browser_test(&lab);
+    let url = serve(&lab, "alpha");
+    let file = |name| lab.home("guest1").join(name);
+    let ended = std::thread::scope(|scope| {
+        let browser = scope.spawn(|| browse(&lab, &node_js, &["/run/lab/faults.mjs", &url]));
+        while !browser.is_finished() {
+            if let Ok(order) = fs::read_to_string(file("order")) {
+                fs::remove_file(file("order")).unwrap();
+                let (node, command) = order.split_once(' ').unwrap();
+                fs::write(file("draft"), lab.lab.sh(node, command).text).unwrap();
+                fs::rename(file("draft"), file("answer")).unwrap();
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        browser.join().unwrap()
+    });
+    println!("{}", ended.text);
+    assert_eq!(ended.code, Some(0));
+}
+
+#[test]
+#[ignore = "slow: needs a lab, Chromium and Node.js"]
+fn every_view_in_a_browser() {
+    let Some((lab, node_js)) = lab_with_browser("a browser") else {
+        return;
+    };
     night::play(&lab);
     lab.on("alpha", "crm_resource --clear -r site");
     let victim = lab.server();
@@ -408,7 +521,9 @@ fn every_view_in_a_browser() {
     );
     let url = serve(&lab, node);
     let ended = std::thread::scope(|scope| {
-        let browser = scope.spawn(|| browse(&lab, node_js.text.trim(), &url, &victim));
+        let script = ["/run/lab/browser.mjs", &url, &victim, "/run/node/pictures"];
+        let (lab, node_js) = (&lab, &node_js);
+        let browser = scope.spawn(move || browse(lab, node_js, &script));
         while !browser.is_finished() && !lab.home("guest1").join("watching").exists() {
             std::thread::sleep(Duration::from_millis(50));
         }

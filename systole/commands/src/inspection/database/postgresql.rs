@@ -44,6 +44,18 @@ impl Database for Postgresql {
         Some(pgdba(need))
     }
 
+    fn shared_files(&self, need: &Need) -> Vec<PathBuf> {
+        let beside_config = need.paths.get("config").and_then(|it| it.parent());
+        let folder = beside_config.or(need.paths.get("pgdata").map(PathBuf::as_path));
+        Vec::from_iter(folder.map(|it| it.join("pg_hba.conf")))
+    }
+
+    /// A server in `/usr/bin` shares the neighbouring folder with all other programs.
+    fn extensions(&self, need: &Need) -> Option<PathBuf> {
+        let home = need.paths.get("pgctl")?.parent()?.parent()?;
+        (home.components().count() > 2).then(|| home.join("lib"))
+    }
+
     fn units(&self, need: &Need) -> Vec<String> {
         units::candidates(need.parameter("pgctl"))
     }

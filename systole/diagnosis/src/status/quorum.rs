@@ -1,17 +1,17 @@
 //! Checks whether the nodes that are assumed to fail leave a majority.
 
-use crate::{
-    status::{Minority, Pair, votes_now},
-    what_if::{Edit, status::NodeChange},
+use super::{
+    pair::Pair,
+    votes::{Minority, Votes},
 };
+use crate::what_if::{Edit, status::NodeChange};
 use cib::{Element, options::cluster};
-use client::source::Source;
 use protocol::view::{Alone, NodeView};
 use scheduler::view::View;
 
 /// What happens to the quorum.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum QuorumEffect {
+pub(crate) enum QuorumEffect {
     /// The quorum is lost.
     Minority(Minority),
     /// The quorum is kept, but would be lost with any one of these nodes.
@@ -19,23 +19,21 @@ pub(super) enum QuorumEffect {
 }
 
 /// Returns what the assumed changes do to the quorum. `None` if they affect no node, set the quorum themselves, or
-/// there is no quorum now. `source`: the running cluster, if one is asked.
-pub(super) fn left(
+/// there is no quorum now.
+pub(crate) fn left(
     cib: &Element,
-    mut source: Option<Source>,
+    votes: &Votes,
     edits: &[Edit],
     now_s: i64,
 ) -> Option<QuorumEffect> {
-    let view = View::of_status(cib, now_s);
     let is_said = edits.iter().any(|edit| matches!(edit, Edit::Quorum(_)));
-    if is_said || !view.summary.quorate {
+    if is_said
+        || !edits.iter().any(Edit::is_of_a_node)
+        || !View::of_status(cib, now_s).summary.quorate
+    {
         return None;
     }
-    let is_of_a_node = |edit: &Edit| matches!(edit, Edit::Node(..) | Edit::Fenced(_));
-    if !edits.iter().any(is_of_a_node) {
-        return None;
-    }
-    let mut votes = votes_now(cib, source.as_mut(), now_s);
+    let mut votes = votes.clone();
     // The votes once the failed nodes have been fenced.
     let mut then = votes.clone();
     for edit in edits {
@@ -64,7 +62,7 @@ pub(super) fn left(
 }
 
 impl QuorumEffect {
-    pub(super) fn line(&self) -> Option<String> {
+    pub(crate) fn line(&self) -> Option<String> {
         match self {
             Self::Minority(minority) => Some(minority.to_string()),
             Self::Needs(needed) if needed.is_empty() => None,
@@ -76,7 +74,7 @@ impl QuorumEffect {
     }
 
     /// Adds what follows from a lost quorum to the assumed changes.
-    pub(super) fn suppose(&self, edits: &mut Vec<Edit>) {
+    pub(crate) fn suppose(&self, edits: &mut Vec<Edit>) {
         let Self::Minority(minority) = self else {
             return;
         };
@@ -89,13 +87,13 @@ impl QuorumEffect {
 }
 
 /// Returns whether a node has lost the other one of two, or waits for it to speak again.
-pub(super) fn is_half(live: &NodeView) -> bool {
+pub(crate) fn is_half(live: &NodeView) -> bool {
     matches!(live.alone, Some(Alone::FencesIn(_) | Alone::ForPerson))
         || Pair::of(live, None).is_some_and(Pair::waits_out_stall)
 }
 
 /// Returns the option that a running cluster acts by although the document does not set it.
-pub(super) fn acts_as_if(live: &NodeView) -> Option<Edit> {
+pub(crate) fn acts_as_if(live: &NodeView) -> Option<Edit> {
     if is_half(live) {
         return Some(runs_on_alone());
     }
@@ -105,7 +103,7 @@ pub(super) fn acts_as_if(live: &NodeView) -> Option<Edit> {
 }
 
 /// Returns the policy of a node that has lost the other one of two (docs/safety.md, 20).
-pub(super) fn runs_on_alone() -> Edit {
+pub(crate) fn runs_on_alone() -> Edit {
     Edit::Setting(
         cluster::NO_QUORUM_POLICY.name.to_owned(),
         "freeze".to_owned(),
