@@ -4,6 +4,8 @@ use diagnosis::{drill::Placement, status::Prospects};
 use sim::scripts::{Circumstance, Loss, lose_a_node};
 use std::{collections::BTreeSet, time::Duration};
 
+const MANY: usize = 1_000;
+
 /// Returns how the forecast differs from the outcome.
 fn disagreement(loss: &Loss) -> Option<String> {
     let Loss {
@@ -48,15 +50,20 @@ fn disagreement(loss: &Loss) -> Option<String> {
     })
 }
 
+/// Plays at least `count` losses, and goes on until every circumstance has occurred.
 fn check(count: usize) {
+    const CIRCUMSTANCES: usize = 5;
     let losses = (0..).filter_map(|seed| lose_a_node(seed, &scheduler::schedule_with_causes));
     let (mut seen, mut wrong) = (BTreeSet::new(), Vec::new());
-    for loss in losses.take(count) {
+    for (played, loss) in (1..=MANY).zip(losses) {
         wrong.extend(disagreement(&loss).inspect(|it| println!("{it}")));
         seen.extend(loss.circumstances);
+        if played >= count && seen.len() == CIRCUMSTANCES {
+            break;
+        }
     }
     assert_eq!(wrong.len(), 0, "some forecasts were wrong");
-    assert_eq!(seen.len(), 5, "{seen:?}");
+    assert_eq!(seen.len(), CIRCUMSTANCES, "{seen:?}");
 }
 
 #[test]
@@ -67,5 +74,5 @@ fn the_forecast_for_the_loss_of_a_node_comes_true() {
 #[test]
 #[ignore = "slow: a thousand clusters"]
 fn a_thousand_forecasts_come_true() {
-    check(1_000);
+    check(MANY);
 }
