@@ -42,10 +42,18 @@ const stories = {
   async "a double click reports no failure"() {
     const before = await starts();
     await page.goto("/action?change=restart&resource=site");
-    await page.locator("#do").evaluate((button) => {
-      button.click();
-      setTimeout(() => button.click(), 150);
-    });
+    const form = await page.locator("#do").evaluate((button) => Object.fromEntries(new FormData(button.form)));
+    // The second click arrives while the restart of the first waits for the server's start.
+    await run("touch /run/lab/hold-start");
+    const first = page.request.post("/action", { form, headers: { origin: url } });
+    try {
+      await on("alpha", "timeout 10 sh -c 'while crm_resource -r web --locate | grep -q on:; do sleep 0.1; done'");
+      await page.locator("#do").click({ noWaitAfter: true });
+      await sleep(1000);
+    } finally {
+      await run("rm /run/lab/hold-start");
+      await first;
+    }
     await shows("Done: Restart site");
     assert.equal(await starts(), before + 1);
   },
